@@ -12,7 +12,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use probity_rpc::access::Role;
 use probity_rpc::tls::Certified;
@@ -54,6 +54,8 @@ pub struct Link {
     pub tunnelled_from: Option<IpAddr>,
     /// The identity in the client's certificate.
     pub certified: Option<Arc<Certified>>,
+    /// When the client connected, and showed its certificate.
+    pub opened_at: SystemTime,
     /// Reports the connection's activity to the server, which closes idle connections. `None` if
     /// the client is not connected to this server, because another coordinator forwarded its
     /// request.
@@ -64,7 +66,7 @@ impl Link {
     /// Creates a `Link` for a client whose request was forwarded by another coordinator. The
     /// arguments describe the original client, not the forwarding coordinator.
     pub fn forwarded(address: SocketAddr, certified: Option<Arc<Certified>>) -> Link {
-        Link { address, tunnelled_from: None, certified, usage: None }
+        Link { address, tunnelled_from: None, certified, opened_at: SystemTime::now(), usage: None }
     }
 
     /// The client's address for the audit log. A tunnel adds the address that it was opened from.
@@ -313,8 +315,13 @@ impl Acceptor {
     async fn admit(self: Arc<Self>, stream: TcpStream, address: SocketAddr, place: Place) {
         let _ = stream.set_nodelay(true);
         let close = place.0.close.clone();
-        let mut link =
-            Link { address, tunnelled_from: None, certified: None, usage: Some(place.0.clone()) };
+        let mut link = Link {
+            address,
+            tunnelled_from: None,
+            certified: None,
+            opened_at: SystemTime::now(),
+            usage: Some(place.0.clone()),
+        };
         let Some(tls) = &self.tls else {
             return self.enter(Stream::Plain(stream), link, place).await;
         };

@@ -51,6 +51,8 @@ pub const EPISODE_BYTES_MAX: usize = 4_096;
 pub const TEXT_BYTES_MAX: usize = 4_096;
 /// A member has one warning of each kind, and a newer build may know more kinds.
 const WARNINGS_MAX: usize = 32;
+/// Maximum number of credentials in one warning. Later ones follow when these are replaced.
+pub const EXPIRING_MAX: usize = 10;
 /// Maximum number of capabilities of a prober. A prober has one capability per kind of probe or
 /// fault, and there are about 50 kinds.
 pub const CAPABILITIES_MAX: usize = 256;
@@ -172,6 +174,7 @@ impl FieldChecks {
                 UNUSABLE_RECEIVERS_MAX,
                 "unusable receivers",
             );
+        member.warnings.iter().for_each(|warning| self.expiring(&warning.credentials));
         for unusable in &member.unusable_receivers {
             self.resource(&unusable.namespace, &unusable.receiver);
         }

@@ -41,7 +41,7 @@ pub use apply::{apply, deadline, invariants, restore};
 pub use checks::{account, assign, verdict, votes};
 pub use cluster::upgrade::{COMMAND_VERSION, LAST_RELEASE_VERSION};
 pub use cluster::{
-    access, invitations, members, silent_members, state_differences, tokens, upgrade,
+    access, expiry, invitations, members, silent_members, state_differences, tokens, upgrade,
 };
 pub use fleet::{blindness, placement, push, rows, runner_notes};
 pub use gameday::lanes;

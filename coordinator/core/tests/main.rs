@@ -20,6 +20,7 @@ mod discovery;
 mod drills;
 mod encoding;
 mod episode_limit;
+mod expiry;
 mod extra_runs;
 mod fleet;
 mod gameday;

@@ -235,6 +235,29 @@ fn warning_is_a_ticket_then_a_page_and_ends_with_its_member() {
     assert_eq!(told(&world), [""; 0]);
 }
 
+#[test]
+fn only_an_additional_credential_fires_the_expiry_ticket_again() {
+    let mut world = world();
+    route(&mut world, "ops", ("severity", "ticket"), webhook());
+    let mut episodes = Vec::new();
+    for ids in ["t-1", "t-1 t-2", "t-2"] {
+        let describe = |id: &str| ExpiringCredential { id: id.to_owned(), ..Default::default() };
+        let warning = MemberWarning {
+            kind: WarningKind::CredentialExpires.into(),
+            credentials: ids.split(' ').map(describe).collect(),
+            ..Default::default()
+        };
+
+        put_member(&mut world, MemberRecord { warnings: vec![warning], ..member(3) });
+
+        assert_eq!(told(&world).pop().as_deref(), Some("ProbityCredentialExpires ticket ops"));
+        let alert = world.state.alerts.iter().find(|alert| alert.rule == "credential-expires");
+        episodes.push(alert.expect("the alert").episode.clone());
+    }
+    assert_ne!(episodes[0], episodes[1]);
+    assert_eq!(episodes[1], episodes[2]);
+}
+
 fn announce(world: &mut World, seconds: u64) -> command_result::Result {
     world
         .apply(Op::AnnounceStop(AnnounceStop { for_us: seconds * S as u64, reason: String::new() }))

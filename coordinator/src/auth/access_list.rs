@@ -12,8 +12,10 @@ use std::time::Duration;
 use probity_coordinator_api as api;
 use probity_coordinator_node::{Live, Node, ProposeError};
 use probity_core::access::revoked_until_us;
-use probity_core::{State, invited, tokens};
-use probity_proto::v1::{InvitedProberRecord, RevocationRecord, TokenRecord, TokenUse};
+use probity_core::{State, expiry, invited, tokens};
+use probity_proto::v1::{
+    ExpiringCredential, InvitedProberRecord, RevocationRecord, TokenRecord, TokenUse,
+};
 use probity_rpc::access::{Caller, Credential, Grant, READ, Role};
 use probity_rpc::enrol::secret_hash;
 use probity_rpc::tls::{Certified, format_time};
@@ -42,6 +44,8 @@ pub(super) struct AccessList {
     invitations: HashMap<String, bool>,
     /// The bearer tokens, which clients send with each request.
     bearers: HashMap<String, TokenRecord>,
+    /// The same tokens, as the warning about their expiry describes them.
+    pub(super) expiries: HashMap<String, ExpiringCredential>,
 }
 
 impl AccessList {
@@ -92,12 +96,14 @@ impl AccessList {
                 }
             };
         let list = api::fold(node, |state| &state.invited, list, prober).await?;
-        let token = |list: &mut AccessList, _: &State, _: &Live<'_>, t: &TokenRecord| {
+        let token = |list: &mut AccessList, state: &State, _: &Live<'_>, t: &TokenRecord| {
             if let Some(terms) = &t.invitation {
                 list.invitations.insert(t.id.clone(), terms.probers_revoked);
             }
             if matches!(t.r#use(), TokenUse::Read | TokenUse::Annotate | TokenUse::Login) {
                 list.bearers.insert(t.id.clone(), t.clone());
+                let described = expiry::of_token(t, state.calendar());
+                list.expiries.extend(described.map(|described| (t.id.clone(), described)));
             }
         };
         api::fold(node, |state| &state.tokens, list, token).await

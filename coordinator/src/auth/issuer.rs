@@ -40,6 +40,7 @@ pub(crate) fn warn_of_ends(files: Option<&TlsFiles>, warnings: &Warnings) {
             detail: files.dir.display().to_string(),
             urgent: is_within(end_s, ISSUER_ENDS_SOON),
             ends_at_us: end_s * 1_000_000,
+            credentials: Vec::new(),
         });
         warnings.put(kind, "", warning);
     }

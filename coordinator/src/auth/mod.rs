@@ -15,10 +15,13 @@ mod request_message;
 mod request_trace;
 mod services;
 mod unread;
+mod warnings;
 
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use access_list::{AccessList, LOOK_EVERY, bearer_grants, wall_s};
+use axum::http::HeaderMap;
 use openid::{OpenId, looks_like_jwt};
 use probity_coordinator_node::Node;
 use probity_proto::names::Name;
@@ -33,6 +36,7 @@ pub(crate) use services::AuthorizedServices;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
+use warnings::AccessWarnings;
 
 /// The gRPC methods that the web pages call when a user presses a button.
 ///
@@ -92,6 +96,7 @@ pub(crate) struct Authorizer {
     open: bool,
     list: watch::Receiver<Arc<AccessList>>,
     openid: Option<Arc<OpenId>>,
+    warnings: AccessWarnings,
 }
 
 impl Authorizer {
@@ -107,8 +112,32 @@ impl Authorizer {
         connections: Arc<Connections>,
         stop: CancellationToken,
     ) -> Authorizer {
+        let warnings = AccessWarnings::start(node.clone(), stop.clone());
         let list = AccessList::follow(node.clone(), connections, stop).await;
-        Authorizer { node, open, list, openid: openid.map(Arc::new) }
+        Authorizer { node, open, list, openid: openid.map(Arc::new), warnings }
+    }
+
+    /// Records what an HTTP request means for this member's warnings.
+    pub(crate) fn observe_http(&self, link: &Link, headers: &HeaderMap) {
+        if self.open && headers.contains_key("x-forwarded-for") {
+            self.warnings.on_proxy();
+        }
+        if let Some(shown) = &link.certified
+            && self.list.borrow().refuses(shown, wall_s()).is_none()
+        {
+            self.warnings.on_certificate(shown, SystemTime::now());
+        }
+    }
+
+    /// The same for an admitted gRPC request. A client keeps its connection after a renewal, so the
+    /// certificate counts as used when the connection was opened.
+    fn observe_grpc(&self, link: &Link, rule: &Rule) {
+        let Some(shown) = &link.certified else { return };
+        if rule.method == "Access/Renew" {
+            self.warnings.on_renewal(shown);
+        } else {
+            self.warnings.on_certificate(shown, link.opened_at);
+        }
     }
 
     /// Identifies the caller. Returns `None` if the caller shows no credential, and an error with
@@ -176,6 +205,11 @@ impl Authorizer {
                     .to_owned(),
             );
         };
+        if let Credential::Token { id } = &caller.credential
+            && let Some(token) = self.list.borrow().expiries.get(id)
+        {
+            self.warnings.on_token(token);
+        }
         link.on_admitted(|| Owner::Bearer(caller.name.clone()));
         Ok(Some(caller))
     }
@@ -225,7 +259,9 @@ impl Authorizer {
             return Err(Status::internal("a request without a connection"));
         };
         let Some(header) = on_behalf_of else {
-            return Ok((self.admit_sender(rule, link, authorization).await?, link.clone()));
+            let admitted = self.admit_sender(rule, link, authorization).await?;
+            self.observe_grpc(link, rule);
+            return Ok((admitted, link.clone()));
         };
         let (forward::Sender { link: sender, authorization }, by) =
             self.sender(link, header, rule).await?;

@@ -77,6 +77,7 @@ pub(crate) async fn keep_own_record(
 ) {
     let mut leadership = node.leadership();
     let mut unusable_receivers = Vec::new();
+    node.warnings().keep_until_set(WarningKind::CredentialExpires);
     loop {
         let leader = leadership.borrow_and_update().clone();
         let failed = unreachable.borrow().clone();

@@ -67,7 +67,7 @@ async fn compare(node: &Node, name: &str) -> Result<bool, String> {
     }
     let kind = WarningKind::StateLost;
     let detail = format!("kubectl -n {namespace} annotate configmap {name} {ANNOTATION}-");
-    let warning = MemberWarning { kind: kind.into(), detail, urgent, ends_at_us: 0 };
+    let warning = MemberWarning { kind: kind.into(), detail, urgent, ..Default::default() };
     if node.warnings().detail(kind).is_none() {
         let message =
             format!("{}; {}", problem("", &warning, LocalTime::UTC), advice("", &warning));

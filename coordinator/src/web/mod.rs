@@ -139,6 +139,7 @@ pub(crate) fn router(
         .merge(resources::router())
         .merge(recordings::router())
         .merge(changes::router().layer(middleware::from_fn(changes::refuse_foreign)))
+        .layer(middleware::from_fn_with_state(shared.gate.clone(), observe))
         .with_state(shared);
     let guard =
         Guard::new(names, true).with_writable(&WRITABLE).except(&[webhooks::PATH, push::PATH]);
@@ -154,6 +155,13 @@ fn is_public(method: &Method, path: &str) -> bool {
         probity_rpc::tunnel::PATH => *method == Method::GET,
         _ => false,
     }
+}
+
+async fn observe(State(gate): State<Authorizer>, request: Request, next: Next) -> Response {
+    if let Some(link) = request.extensions().get::<Link>() {
+        gate.observe_http(link, request.headers());
+    }
+    next.run(request).await
 }
 
 /// Admits requests with a valid credential.

@@ -3,6 +3,7 @@
 use probity_rpc::tls::TlsFiles;
 use probity_test_support::{WallClock, skip_without};
 
+use super::proxies::status_of;
 use super::up::{Up, succeed};
 use crate::harness::{Client, CommandOutput, Server, wait_for};
 
@@ -19,9 +20,9 @@ fn run_with(client: &Client, clock: &WallClock, args: &[&str]) -> CommandOutput 
 }
 
 /// Enrols a viewer as on a laptop: by the web address, and without `--tls-dir`.
-fn enrol(up: &Up, name: &str, flags: &[&str]) -> Client {
+fn enrol(up: &Up, name: &str) -> Client {
     let holder = format!("{name}=viewer");
-    let create = [&["ca", "token", "--client", holder.as_str()], flags].concat();
+    let create = ["ca", "token", "--client", holder.as_str()];
     up.write("token", &succeed(&up.admin(), &create));
     let laptop = Client { server: format!("http://127.0.0.1:{}/", up.http), tls_dir: None };
     succeed(&laptop, &["ca", "enrol", "--token-file", &up.text("token"), "--dir", &up.text(name)]);
@@ -37,7 +38,7 @@ fn user_enrols_with_only_a_token() {
     let up = Up::new();
     let _server = up.start(&["--login"]);
 
-    let anna = enrol(&up, "anna", &[]);
+    let anna = enrol(&up, "anna");
 
     wait_for_access(&anna);
 }
@@ -67,7 +68,7 @@ fn certificates_that_were_renewed_under_a_wrong_clock_work_after_its_correction(
     let up = Up::new();
     let clock = WallClock::new(&up.path("clock"));
     let _server = start_with(&up, &clock);
-    let anna = enrol(&up, "anna", &[]);
+    let anna = enrol(&up, "anna");
     let member = TlsFiles::new(up.path("data/tls/local-1"));
     let issuer = || std::fs::read_to_string(member.path("issuer.crt")).expect("a file");
     let first_issuer = issuer();
@@ -82,4 +83,28 @@ fn certificates_that_were_renewed_under_a_wrong_clock_work_after_its_correction(
     wait_for_access(&up.admin());
     assert_eq!(issuer(), first_issuer);
     assert_eq!(member.ends_s("issuer.crt"), member.ends_s("ca.crt"));
+}
+
+#[test]
+fn token_in_use_is_reported_before_its_expiry_until_it_is_revoked() {
+    if skip_without("cc") {
+        return;
+    }
+    let up = Up::new();
+    let clock = WallClock::new(&up.path("clock"));
+    let mut server = start_with(&up, &clock);
+    let token = succeed(&up.admin(), &["ca", "token", "--read", "wall", "--valid", "10d"]);
+    let status = || run_with(&up.admin(), &clock, &["status", "-o", "json"]).out;
+    let advice = "probity ca token --read wall=viewer --valid 10d";
+
+    clock.set_ahead(9 * DAY_S);
+    let headers = format!("Host: localhost\r\nAuthorization: Bearer {token}\r\n");
+    wait_for("a read", || (status_of(&up, "GET /api/v1/status", &headers) == 200).then_some(()));
+
+    wait_for("the warning", || status().contains(advice).then_some(()));
+    assert_eq!(server.stop(), 0);
+    let _server = start_with(&up, &clock);
+    assert!(status().contains(advice), "{}", status());
+    succeed(&up.admin(), &["ca", "revoke", &token]);
+    wait_for("its end", || Some(status()).filter(|s| !s.is_empty() && !s.contains(advice)));
 }

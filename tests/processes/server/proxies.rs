@@ -4,6 +4,7 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 
 use super::up::Up;
+use crate::harness::wait_for;
 
 /// Sends a request with exactly these headers, and returns the status of the response.
 pub(super) fn status_of(up: &Up, request: &str, headers: &str) -> u16 {
@@ -32,4 +33,17 @@ fn only_health_checks_and_the_tunnel_accept_any_host() {
             assert_eq!(status_of(&up, request, headers), status, "{request} {headers}");
         }
     }
+}
+
+#[test]
+fn server_without_a_login_warns_about_a_proxy() {
+    let up = Up::new();
+    let server = up.start(&[]);
+
+    let headers = "Host: localhost\r\nX-Forwarded-For: 192.0.2.9\r\n";
+    assert_eq!(status_of(&up, "GET /api/v1/status", headers), 200);
+
+    server.wait_for_line("X-Forwarded-For");
+    let status = || up.admin().run(&["status"]).out;
+    wait_for("the warning", || status().contains("X-Forwarded-For").then_some(()));
 }

@@ -3,7 +3,7 @@
 use probity_proto::names;
 use probity_proto::v1::*;
 
-use super::{FieldChecks, GRANTS_MAX, ID_BYTES_MAX};
+use super::{EXPIRING_MAX, FieldChecks, GRANTS_MAX, ID_BYTES_MAX};
 
 impl FieldChecks {
     pub(super) fn token(&mut self, token: &TokenRecord) {
@@ -20,6 +20,19 @@ impl FieldChecks {
         }
         for text in token.grants.iter().chain(&token.hosts) {
             self.actor("a role or host of a token", text);
+        }
+    }
+
+    pub(super) fn expiring(&mut self, credentials: &[ExpiringCredential]) {
+        self.at_most("a warning", credentials.len(), EXPIRING_MAX, "credentials");
+        for credential in credentials {
+            self.at_most("a credential", credential.grants.len(), GRANTS_MAX, "roles");
+            for text in credential.grants.iter().chain([&credential.id, &credential.holder]) {
+                self.actor("the id, holder or role of a credential", text);
+            }
+            if let Some(terms) = &credential.invitation {
+                self.terms(terms);
+            }
         }
     }
 

@@ -2,6 +2,7 @@
 
 pub mod access;
 pub(crate) mod clocks;
+pub mod expiry;
 pub mod invitations;
 pub mod members;
 pub mod silent_members;

@@ -61,6 +61,8 @@ rules! {
     TokensKeepDates = 6;
     /// An invitation for a name admits a host in place of the disconnected prober of that name.
     InvitationReclaimsName = 6;
+    /// Members warn about credentials that expire, and about a proxy without a login.
+    AccessWarnings = 6;
     /// An absent zone does not count towards half of the zones.
     AbsentZones = 6;
     /// Only a failed self-check withdraws the votes of a prober. `fleet/last_release/` has the

@@ -139,7 +139,8 @@ impl<'a> BuiltInAlert<'a> {
 
 /// All kinds of warnings that this build raises.
 pub fn warning_kinds() -> impl Iterator<Item = WarningKind> {
-    (1..).map_while(|number| WarningKind::try_from(number).ok())
+    // The numbers have gaps.
+    (1..1_000).filter_map(|number| WarningKind::try_from(number).ok())
 }
 
 /// Returns the rule and the alert name of a member's warning.
@@ -148,6 +149,8 @@ pub fn names_of_warning(kind: WarningKind) -> (&'static str, &'static str) {
         WarningKind::Unknown => ("warning", "ProbityMemberWarning"),
         WarningKind::IssuerEnds => ("issuer-ends", "ProbityIssuerEnds"),
         WarningKind::RootEnds => ("root-ends", "ProbityRootEnds"),
+        WarningKind::CredentialExpires => ("credential-expires", "ProbityCredentialExpires"),
+        WarningKind::ProxyWithoutLogin => ("proxy-without-login", "ProbityProxyWithoutLogin"),
         WarningKind::BackupFails => ("backup-fails", "ProbityBackupFails"),
         WarningKind::HeartbeatFails => ("heartbeat-fails", "ProbityHeartbeatFails"),
         WarningKind::FilesRefused => ("files-refused", "ProbityFilesRefused"),

@@ -6,6 +6,7 @@ use probity_proto::v1::MemberWarning;
 use probity_proto::v1::alert_evidence::Problem;
 
 use crate::alerting::built_in::{self, BuiltInAlert};
+use crate::alerting::outages::subjects;
 use crate::alerting::{AlertSource, HasSource};
 use crate::state::State;
 
@@ -16,18 +17,20 @@ pub(crate) fn update(
     before: &[MemberWarning],
     after: &[MemberWarning],
 ) {
-    let has = |all: &[MemberWarning], one: &MemberWarning| {
-        all.iter().any(|other| other.kind == one.kind && other.urgent == one.urgent)
-    };
-    for ended in before.iter().filter(|warning| !has(after, warning)) {
+    for ended in before.iter().filter(|old| !after.iter().any(|new| continues(old, new))) {
         let alerts = state.alerts.iter().filter(|a| a.source() == AlertSource::Member(member));
         for namespace in alerts.map(|alert| alert.namespace.clone()).collect::<Vec<_>>() {
             built_in::resolve(state, ticket(&namespace, member, ended));
         }
     }
-    for warning in after.iter().filter(|warning| !has(before, warning)) {
+    for warning in after.iter().filter(|new| !before.iter().any(|old| continues(old, new))) {
         open(state, member, warning);
     }
+}
+
+/// Whether the alert of `old` also serves for `new`. An additional credential needs a notification.
+fn continues(old: &MemberWarning, new: &MemberWarning) -> bool {
+    old.kind == new.kind && old.urgent == new.urgent && !subjects::adds_credential(new, old)
 }
 
 fn ticket<'a>(namespace: &'a str, member: &'a str, warning: &MemberWarning) -> BuiltInAlert<'a> {

@@ -54,10 +54,19 @@ fn burns_faster(new: &EpisodeRecord, old: &EpisodeRecord) -> bool {
         && rates.is_some_and(|(new, old)| new > old && old != 0)
 }
 
+/// Whether the warning `new` lists a credential that `old` does not.
+pub(crate) fn adds_credential(new: &MemberWarning, old: &MemberWarning) -> bool {
+    new.credentials.iter().any(|one| old.credentials.iter().all(|known| known.id != one.id))
+}
+
 /// Whether the faster rule of `new` shows that the failure of `old` has grown. A full failure
 /// cannot grow, and a renewed alert had to count anew. The slower rule has then fired first only
-/// because its window held an earlier failure.
+/// because its window held an earlier failure. A warning grows by an additional credential.
 pub(crate) fn has_grown(state: &State, new: &EpisodeRecord, old: &EpisodeRecord) -> bool {
+    if let (Some(Problem::Warning(new)), Some(Problem::Warning(old))) = (problem(new), problem(old))
+    {
+        return adds_credential(new, old);
+    }
     let can_grow = |outage: &OutageRecord| {
         of(outage).kind() != SubjectKind::Check
             || new.onset_us == 0 && outage.runs.as_ref().is_some_and(slo::bad_runs::is_partial)

@@ -1,7 +1,8 @@
 //! The words for a warning of a member. Its alert and `probity status` share them.
 
-use probity_proto::times::LocalTime;
-use probity_proto::v1::{MemberWarning, WarningKind};
+use probity_proto::text::shell_word;
+use probity_proto::times::{DAY_US, LocalTime};
+use probity_proto::v1::{CredentialKind, ExpiringCredential, MemberWarning, WarningKind};
 
 /// Says what is wrong.
 pub fn problem(member: &str, warning: &MemberWarning, zone: LocalTime<'_>) -> String {
@@ -16,6 +17,13 @@ pub fn problem(member: &str, warning: &MemberWarning, zone: LocalTime<'_>) -> St
             format!("{}, and all servers that it has certified stop then", ends("issuing"))
         }
         WarningKind::RootEnds => format!("{}, and the whole cluster stops then", ends("root")),
+        WarningKind::CredentialExpires => {
+            Vec::from_iter(warning.credentials.iter().map(|one| expiry(one, zone))).join("; ")
+        }
+        WarningKind::ProxyWithoutLogin => format!(
+            "member {member} has no login, but gets requests with X-Forwarded-For: each client of \
+             that proxy is an admin"
+        ),
         WarningKind::BackupFails => format!("the last backup of member {member} failed: {detail}"),
         WarningKind::HeartbeatFails => {
             format!("member {member} cannot call a heartbeat URL: {detail}")
@@ -52,6 +60,14 @@ pub fn advice(member: &str, warning: &MemberWarning) -> String {
         WarningKind::RootEnds => "a root cannot be extended: create a new one with `probity ca \
              init`, and follow \"Replace the root\" in docs/how-to/certificates.md"
             .to_owned(),
+        WarningKind::CredentialExpires => {
+            Vec::from_iter(warning.credentials.iter().map(renewal)).join("; ")
+        }
+        WarningKind::ProxyWithoutLogin => {
+            "restart `probity up` with `--external-url https://HOST`, or set tls in \
+             coordinator.yaml"
+                .to_owned()
+        }
         WarningKind::BackupFails => {
             "make that directory writable, or free space in it; the member \
              tries again within 5 minutes"
@@ -74,4 +90,54 @@ pub fn advice(member: &str, warning: &MemberWarning) -> String {
         }
         WarningKind::Unknown => "see the log of that member".to_owned(),
     }
+}
+
+fn expiry(credential: &ExpiringCredential, zone: LocalTime<'_>) -> String {
+    let ExpiringCredential { id, holder, .. } = credential;
+    let kind = match credential.kind() {
+        CredentialKind::Certificate => "certificate",
+        CredentialKind::Login => "login token",
+        CredentialKind::Read => "read token",
+        CredentialKind::Annotate => "annotation token",
+        CredentialKind::Pool => "pool invitation",
+    };
+    let end = zone.moment(credential.ends_at_us, 0);
+    format!("the {kind} {id} of {holder} is in use, and its validity ends at {end}")
+}
+
+/// The commands that replace a credential with an equivalent one.
+fn renewal(credential: &ExpiringCredential) -> String {
+    let ExpiringCredential { id, holder, grants, .. } = credential;
+    let roles = shell_word(&format!("{holder}={}", grants.join(",")));
+    let create = match credential.kind() {
+        CredentialKind::Certificate => {
+            return format!(
+                "renew the certificate of {holder} with `probity --tls-dir DIR status`, as the \
+                 owner of its files (after its expiry: `probity ca token`, `probity ca enrol`)"
+            );
+        }
+        CredentialKind::Login => format!("ca token --login {roles}"),
+        CredentialKind::Read => format!("ca token --read {roles}"),
+        CredentialKind::Annotate => format!("ca token --annotate {roles}"),
+        CredentialKind::Pool => invite_command(credential),
+    };
+    let days = credential.ends_at_us.saturating_sub(credential.starts_at_us) / DAY_US;
+    format!(
+        "run `probity {create} --valid {days}d`, switch to the new token, and run `probity ca \
+         revoke {}`",
+        shell_word(id)
+    )
+}
+
+fn invite_command(pool: &ExpiringCredential) -> String {
+    let mut terms = pool.invitation.clone().unwrap_or_default();
+    terms.labels.remove(probity_proto::zone::LABEL);
+    let mut words = vec![format!("invite --zone {} --pool {}", pool.holder, terms.pool)];
+    for (key, value) in &terms.labels {
+        words.push(format!("--label {}", shell_word(&format!("{key}={value}"))));
+    }
+    if terms.kubernetes_secrets {
+        words.push("--kubernetes-secrets".to_owned());
+    }
+    words.join(" ")
 }
