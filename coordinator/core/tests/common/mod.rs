@@ -30,6 +30,9 @@ pub struct World {
     /// end and remove an assignment. The state then never shows the end time, so `World` computes
     /// that time itself.
     pub history: BTreeMap<u64, AssignmentRecord>,
+    /// Whether a command is only applied, without invariants, `log` and `history`. Time then passes
+    /// with few ticks.
+    pub is_unchecked: bool,
 }
 
 impl World {
@@ -46,6 +49,7 @@ impl World {
             spools: BTreeMap::new(),
             log: Vec::new(),
             history: BTreeMap::new(),
+            is_unchecked: false,
         };
         let init = InitCluster {
             cluster_id: "c1".to_owned(),
@@ -73,6 +77,9 @@ impl World {
         let before = self.state.now();
         let result = apply(&mut self.state, self.index, &command);
         assert!(self.state.now() >= before, "log time went back");
+        if self.is_unchecked {
+            return result.result.expect("apply always answers");
+        }
         assert_eq!(invariants::check(&self.state), [], "after {command:?}");
         let gone = |a: &&mut AssignmentRecord| {
             a.until_us == 0 && self.state.assignments.get(&number_key(a.id)).is_none()
@@ -90,7 +97,8 @@ impl World {
     /// Lets time pass. Applies a tick at each deadline in that period, as a leader would.
     pub fn pass(&mut self, us: i64) {
         let end = self.time_us + us;
-        for _ in 0..20_000 {
+        let ticks_max = if self.is_unchecked { 2 } else { 20_000 };
+        for _ in 0..ticks_max {
             match probity_core::next_deadline(&self.state) {
                 Some(at) if at < end => {
                     self.time_us = at.max(self.time_us + 1);

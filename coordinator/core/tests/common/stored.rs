@@ -37,6 +37,7 @@ impl World {
         let probers = state.probers.iter();
         let spools = probers.map(|p| (p.name.clone(), (format!("{}-1", p.name), p.last_sequence)));
         World {
+            is_unchecked: false,
             index: 1_000_000,
             time_us: state.now(),
             spools: spools.collect(),

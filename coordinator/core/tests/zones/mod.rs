@@ -2,6 +2,7 @@
 
 mod alerts;
 mod game_days;
+mod growth;
 mod losses;
 mod placement;
 mod places;

@@ -120,14 +120,16 @@ impl Places {
 
     /// Like `run`, with one list for each moment of sending.
     pub(super) fn messages(&mut self, seconds: i64) -> Vec<Vec<String>> {
-        let mut all = Vec::new();
-        for _ in 0..seconds {
-            self.world.pass(S);
-            self.report();
-            all.push(self.deliver());
-        }
+        let mut all = Vec::from_iter((0..seconds).map(|_| self.step(S)));
         all.retain(|headings| !headings.is_empty());
         all
+    }
+
+    /// Lets time pass, and only then reports its runs and delivers the notifications.
+    pub(super) fn step(&mut self, us: i64) -> Vec<String> {
+        self.world.pass(us);
+        self.report();
+        self.deliver()
     }
 
     fn report(&mut self) {
