@@ -4,6 +4,7 @@
 mod add;
 mod alert;
 mod apply;
+mod backup;
 mod blackbox;
 mod ca;
 mod cluster;
@@ -40,6 +41,7 @@ use clap::{Args, Parser, Subcommand};
 pub(crate) use add::{AddArgs, NewFiles};
 pub(crate) use alert::{AlertCommand, SilenceArgs};
 pub(crate) use apply::{ApplyArgs, ChangeArgs, ValidateArgs};
+pub(crate) use backup::{BackupArgs, RestoreArgs};
 pub(crate) use blackbox::{BlackboxArgs, BlackboxImportArgs, Level, LogFormat};
 pub(crate) use ca::{
     CaCommand, CaEnrolArgs, CaInitArgs, CaIssueArgs, CaRevokeArgs, CaSignArgs, CaTokenArgs,
@@ -252,6 +254,10 @@ pub(crate) enum Command {
     /// Manage discovered targets of probes
     #[command(subcommand)]
     Targets(TargetsCommand),
+    /// Back up a running server; with a public key, also its keys, secrets and files
+    Backup(BackupArgs),
+    /// Restore a server from a backup into a new directory
+    Restore(RestoreArgs),
     /// Create and maintain a cluster
     #[command(subcommand)]
     Cluster(ClusterCommand),

@@ -2,18 +2,21 @@
 //!
 //! `up` writes its address and the place of its admin's certificate into its data directory, and
 //! locks that file while it runs. So a file that is left over or copied leads no command astray.
-//! A second such file tells `add` which folders `up` reads.
+//! Two more such files list the folders of `up` for `add`, and all its files for `backup`.
 
 use std::fs::{File, TryLockError};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use probity_coordinator::complete_backup::Contents;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 const FILE: &str = "up.lock";
 const FILE_OF_PATHS: &str = "up-files.lock";
-const FILE_BYTES_MAX: u64 = 8 << 10;
+const FILE_OF_CONTENTS: &str = "up-backup.lock";
+/// The largest of the files contains all settings.
+const FILE_BYTES_MAX: u64 = 4 << 20;
 /// Limit for the entries that are tried as a data directory.
 const ENTRIES_MAX: usize = 200;
 
@@ -64,6 +67,31 @@ impl LocalFiles {
     }
 }
 
+/// Where the state and the files of an `up` are.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct LocalBackup {
+    pub(crate) server: String,
+    pub(crate) tls_dir: Option<PathBuf>,
+    pub(crate) contents: Contents,
+}
+
+impl LocalBackup {
+    pub(crate) fn announce(&self, data_dir: &Path) -> std::io::Result<File> {
+        announce(self, &data_dir.join(FILE_OF_CONTENTS))
+    }
+
+    pub(crate) fn find(data_dir: Option<&Path>) -> Option<LocalBackup> {
+        let Some(dir) = data_dir else { return find(FILE_OF_CONTENTS) };
+        let path = dir.join(FILE_OF_CONTENTS);
+        // A service's user must not choose which files root reads.
+        if path.symlink_metadata().ok()?.uid() != nix::unistd::geteuid().as_raw() {
+            return None;
+        }
+        read_locked(&path)
+    }
+}
+
 /// The places in which an `up` of this directory may have its data.
 pub(crate) fn possible_data_dirs() -> impl Iterator<Item = PathBuf> {
     let entries = std::fs::read_dir(".").into_iter().flatten().flatten().take(ENTRIES_MAX);
@@ -99,6 +127,10 @@ fn read<T: DeserializeOwned>(data_dir: &Path, name: &str) -> Option<T> {
     if !path.is_file() || !is_trusted(data_dir) || !is_trusted(&path) {
         return None;
     }
+    read_locked(&path)
+}
+
+fn read_locked<T: DeserializeOwned>(path: &Path) -> Option<T> {
     let file = File::open(path).ok()?;
     let Err(TryLockError::WouldBlock) = file.try_lock_shared() else { return None };
     serde_json::from_str(&probity_input::text::read(file, FILE_BYTES_MAX).ok()?).ok()

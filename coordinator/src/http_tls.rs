@@ -31,9 +31,9 @@ config_object! {
     /// `httpCertificate` in `coordinator.yaml`.
     pub struct HttpCertificate {
         /// PEM file with the certificate, followed by its intermediate certificates.
-        cert_file: PathBuf,
+        pub(crate) cert_file: PathBuf,
         /// PEM file with the private key.
-        key_file: PathBuf,
+        pub(crate) key_file: PathBuf,
     }
 }
 

@@ -9,6 +9,7 @@ secretsDir: /etc/probity/secrets
 #listen: {http: "0.0.0.0:7600"}
 #externalUrl: https://probity.example.com:7600
 
+# With `encryptTo: [age1...]`, backups are encrypted, and also contain keys, secrets and files.
 #backups: {dir: /var/backups/probity, every: 24h, keep: 7}
 
 # Calls a URL while alerts can be delivered, so that another service notices if this host fails.

@@ -25,7 +25,10 @@ const GROUPS: [(&str, &[&str]); 7] = [
     ("Files", &["apply", "diff", "validate", "delete", "explain", "import", "targets"]),
     ("Test alerts with failures", &["drill", "gameday", "fault", "halt", "proxy", "shop"]),
     ("Servers", &["coordinator", "prober", "runner", "operator", "injector", "blackbox"]),
-    ("Clusters and access", &["invite", "join", "cluster", "ca", "context", "audit"]),
+    (
+        "Clusters and access",
+        &["invite", "join", "cluster", "backup", "restore", "ca", "context", "audit"],
+    ),
     ("Other", &[]),
 ];
 

@@ -94,7 +94,7 @@ pub(crate) struct UpArgs {
     pub(crate) restore: Option<PathBuf>,
 }
 
-fn address(text: &str) -> Result<SocketAddr, &'static str> {
+pub(super) fn address(text: &str) -> Result<SocketAddr, &'static str> {
     listen_address(text).ok_or("expected IP:PORT, for example 0.0.0.0:7600")
 }
 
@@ -102,6 +102,6 @@ pub(super) fn web_url(text: &str) -> Result<WebUrl, serde_json::Error> {
     serde_json::from_value(text.into())
 }
 
-fn host_port(text: &str) -> Result<HostPort, serde_json::Error> {
+pub(super) fn host_port(text: &str) -> Result<HostPort, serde_json::Error> {
     serde_json::from_value(text.into())
 }

@@ -296,18 +296,28 @@ async fn rotate_backups(
     Ok(code)
 }
 
-async fn backup(api: &mut Api, path: &Path, history: bool, format: Format) -> Outcome {
-    let mut writer = Writer::create(path).map_err(|e| Fail::of(exit::NO, &e))?;
-    let request = BackupRequest { stale: api.stale(), history };
+pub(super) async fn download_state(
+    api: &mut Api,
+    request: BackupRequest,
+    writer: &mut Writer,
+) -> Result<(), Fail> {
     let mut stream =
         api.operator.read(async |mut c| c.backup(request).await).await.map_err(|s| api.fail(&s))?;
     while let Some(part) = stream.message().await.map_err(|s| api.fail(&s))? {
         writer.add_part(part).map_err(|e| Fail::of(exit::NO, &e))?;
     }
     let (history_files, listed) = writer.history_files();
-    if history && history_files < listed {
+    if request.history && history_files < listed {
         print_err!("warning: the coordinator sent only {history_files} of {listed} history files");
     }
+    Ok(())
+}
+
+pub(super) async fn backup(api: &mut Api, path: &Path, history: bool, format: Format) -> Outcome {
+    let mut writer = Writer::create(path).map_err(|e| Fail::of(exit::NO, &e))?;
+    let request = BackupRequest { stale: api.stale(), history };
+    download_state(api, request, &mut writer).await?;
+    let (history_files, _) = writer.history_files();
     let (header, rows, bytes) = writer.finish().map_err(|e| Fail::of(exit::NO, &e))?;
     let hash = format!("{:016x}", header.state_hash);
     if format == Format::Json {

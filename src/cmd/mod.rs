@@ -12,6 +12,7 @@ mod approval_request;
 mod approve;
 pub(crate) mod audit_change;
 mod authority;
+mod backup;
 mod blackbox;
 mod blackbox_log;
 mod ca;
@@ -50,6 +51,7 @@ mod probe;
 mod probe_files;
 mod proxy;
 mod receiver;
+mod restore;
 mod review_report;
 mod runner;
 pub(crate) mod server;
@@ -100,6 +102,8 @@ pub(crate) async fn run(cli: Cli, commit: Option<&str>) -> Outcome {
         Command::Prober(args) if args.joined => return join::serve(args).await,
         Command::Prober(args) => return server::prober(args).await,
         Command::Join(args) => return join::run(args).await,
+        Command::Backup(args) => return backup::run(args, &global).await,
+        Command::Restore(args) => return restore::run(&args, format),
         Command::Operator(args) => return operator::run(args, &global).await,
         Command::Shop(args) => return shop::run(args).await,
         Command::Probe(args) if !args.files.file.is_empty() => {
@@ -210,6 +214,8 @@ async fn run_on_cluster(
         | Command::Coordinator(_)
         | Command::Prober(_)
         | Command::Join(_)
+        | Command::Backup(_)
+        | Command::Restore(_)
         | Command::Operator(_)
         | Command::Shop(_)
         | Command::Probe(_)

@@ -1,6 +1,7 @@
 //! The command `up`: runs a complete single-node Probity in one process, from the same parts as a
 //! cluster.
 
+mod backup_contents;
 mod certificates;
 mod configuration;
 mod deletion;
@@ -8,7 +9,7 @@ mod first_tests;
 pub(super) mod job;
 mod left_over;
 mod new_files;
-mod newer_changes;
+pub(super) mod newer_changes;
 mod old_demo;
 mod resources;
 mod screen;
@@ -81,7 +82,7 @@ async fn run_system(mut args: UpArgs, job: Option<Job>) -> Outcome {
     let name = cluster_name(&file.data_dir(), args.demo);
     let is_job = job.is_some();
     let mut ports = if is_job { Ports::unannounced() } else { Ports::default() };
-    let config = complete_config(file, &args, &name, &mut ports)?;
+    let mut config = complete_config(file, &args, &name, &mut ports)?;
     if let Some(backup) = &args.restore {
         return restore(backup, &config);
     }
@@ -90,13 +91,10 @@ async fn run_system(mut args: UpArgs, job: Option<Job>) -> Outcome {
     let added = new_files::add(&mut args, &config).await?;
     let again = new_files::arguments_to_continue(&args);
     let mut resources = Resources::new(&args, &config.data_dir)?;
+    backup_contents::describe(&mut config, &args, &resources.paths, &name);
     let stop = server::stop_on_signal();
     let reload = follow_hangups(&stop)?;
-    // Nothing starts if a file has a mistake. But a server must monitor again after a reboot.
-    let needs_files = !(resources.is_default || config.is_server && resources.list.exists());
-    if needs_files || resources.is_default && !args.set.is_empty() {
-        apply::check_shape_with(&resources.read().files?, &resources.parameters)?;
-    }
+    let needs_files = check_files(&args, &config, &resources)?;
     let certificates = Certificates::prepare(&config, &ZONES.map(|zone| format!("{name}-{zone}")))?;
     let own_runner = super::own_runner::start(args.runner.as_deref()).await?;
     let own_socket = own_runner.as_ref().map(|runner| runner.socket().to_owned());
@@ -144,6 +142,16 @@ async fn run_system(mut args: UpArgs, job: Option<Job>) -> Outcome {
         print_out!("stopped; `{} {again}` continues with the same data", invoked());
     }
     outcome
+}
+
+/// Validates the files before anything starts, and returns whether `up` requires them. A server
+/// does not, because it must monitor again after a reboot.
+fn check_files(args: &UpArgs, config: &UpConfig, resources: &Resources) -> Result<bool, Fail> {
+    let needs_files = !(resources.is_default || config.is_server && resources.list.exists());
+    if needs_files || resources.is_default && !args.set.is_empty() {
+        apply::check_shape_with(&resources.read().files?, &resources.parameters)?;
+    }
+    Ok(needs_files)
 }
 
 /// Starts the tasks that need the running coordinator.
@@ -306,6 +314,7 @@ impl System {
     ) -> Result<(), Fail> {
         new_files::create_secrets_dir(&self.config);
         let _announcement = self.announce();
+        let _contents = backup_contents::announce(&self.config);
         let _paths = if self.args.demo && self.args.file.is_empty() {
             None
         } else {

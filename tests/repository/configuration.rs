@@ -199,6 +199,15 @@ fn errors_name_place_key_and_expected_value() {
 }
 
 #[test]
+fn backups_need_a_valid_public_key() {
+    let listen = "listen: {http: '127.0.0.1:1', grpc: '127.0.0.1:2'}";
+    check_errors(&[(
+        format!("cluster: a\nname: c1\ndataDir: data\n{listen}\nbackups: {{encryptTo: age1x}}"),
+        "backups.encryptTo: key 1 is not a public key",
+    )]);
+}
+
+#[test]
 fn fault_proxies_need_valid_addresses() {
     let prober = "coordinators: ['127.0.0.1:7601']\ndataDir: data\n";
     check_errors(&[

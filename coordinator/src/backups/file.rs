@@ -3,7 +3,7 @@
 //! A file consists of parts, each with its length and checksum.
 
 use std::fs::{File, OpenOptions};
-use std::io::{BufReader, BufWriter, Read, Write};
+use std::io::{BufReader, BufWriter, Read, Seek, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
@@ -15,6 +15,8 @@ use probity_replica::{Backup, BackupError, Checked, Fatal, SegmentFiles};
 use prost::Message;
 
 const MAGIC: &[u8] = b"probity backup 1\n";
+/// The start of a complete backup.
+pub(super) const ENCRYPTED_MAGIC: &[u8] = b"age-encryption";
 /// The size limit for one part of a backup file. A file with a larger part is rejected as damaged.
 /// A normal part has only about half a MiB.
 const PART_BYTES_MAX: usize = 64 * 1024 * 1024;
@@ -82,12 +84,11 @@ impl Writer {
         if path.exists() {
             return Err(FileError::Exists(path.to_owned()));
         }
-        let mut name = path.file_name().unwrap_or_default().to_owned();
-        name.push(".partial");
-        let partial = path.with_file_name(name);
+        let partial = partial_path(path);
         let io = |source| FileError::Io { path: partial.clone(), source };
         let mut file = BufWriter::new(
             OpenOptions::new()
+                .read(true)
                 .write(true)
                 .create(true)
                 .truncate(true)
@@ -103,6 +104,25 @@ impl Writer {
             checked: Checked::default(),
             bytes: MAGIC.len() as u64,
         })
+    }
+
+    /// Like [`Writer::create`], but the file has no name, so not even a crash leaves it behind.
+    pub(super) fn unnamed(path: &Path) -> Result<Writer, FileError> {
+        let writer = Writer::create(path)?;
+        std::fs::remove_file(&writer.partial)
+            .map_err(|source| FileError::Io { path: path.to_owned(), source })?;
+        Ok(writer)
+    }
+
+    /// Checks that the backup is complete. Returns the file for reading, and its size in bytes.
+    pub(super) fn into_file(mut self) -> Result<(File, u64), FileError> {
+        self.checked
+            .whole()
+            .map_err(|source| FileError::Content { path: self.path.clone(), source })?;
+        let io = |source| FileError::Io { path: self.path.clone(), source };
+        // Seeking also flushes the buffer.
+        self.file.rewind().map_err(io)?;
+        Ok((self.file.get_ref().try_clone().map_err(io)?, self.bytes))
     }
 
     /// Adds a part that the cluster sent.
@@ -133,11 +153,7 @@ impl Writer {
         let header = header.clone();
         let io = |source| FileError::Io { path: self.path.clone(), source };
         self.file.flush().map_err(io)?;
-        self.file.get_ref().sync_all().map_err(io)?;
-        std::fs::rename(&self.partial, &self.path).map_err(io)?;
-        let dir =
-            self.path.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or(Path::new("."));
-        File::open(dir).and_then(|d| d.sync_all()).map_err(io)?;
+        publish(self.file.get_ref(), &self.path).map_err(io)?;
         Ok((header, rows, self.bytes))
     }
 }
@@ -147,6 +163,21 @@ impl Drop for Writer {
     fn drop(&mut self) {
         let _ = std::fs::remove_file(&self.partial);
     }
+}
+
+/// The name of the backup `path` while it is being written.
+pub(super) fn partial_path(path: &Path) -> PathBuf {
+    let mut name = path.file_name().unwrap_or_default().to_owned();
+    name.push(".partial");
+    path.with_file_name(name)
+}
+
+/// Syncs a partial file, and gives it its final name.
+pub(super) fn publish(file: &File, path: &Path) -> std::io::Result<()> {
+    file.sync_all()?;
+    std::fs::rename(partial_path(path), path)?;
+    let dir = path.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    File::open(dir)?.sync_all()
 }
 
 /// Reads a backup file and checks all of it.
@@ -159,11 +190,24 @@ pub(crate) fn read_with(
     path: &Path,
     on_segment: impl Fn(&SegmentData) -> Result<(), FileError>,
 ) -> Result<Checked, FileError> {
+    let file =
+        File::open(path).map_err(|source| FileError::Io { path: path.to_owned(), source })?;
+    read_from(path, BufReader::new(file), on_segment)
+}
+
+/// Like [`read_with`], for a stream. Errors name `path`.
+pub(super) fn read_from(
+    path: &Path,
+    mut file: impl Read,
+    on_segment: impl Fn(&SegmentData) -> Result<(), FileError>,
+) -> Result<Checked, FileError> {
     let io = |source| FileError::Io { path: path.to_owned(), source };
     let damaged = |what: String| FileError::Damaged { path: path.to_owned(), what };
-    let mut file = BufReader::new(File::open(path).map_err(io)?);
     let mut magic = [0; MAGIC.len()];
     let has_magic = file.read_exact(&mut magic).is_ok() && magic == MAGIC;
+    if magic.starts_with(ENCRYPTED_MAGIC) {
+        return Err(damaged("is encrypted: use `probity restore` with --identity".to_owned()));
+    }
     if !has_magic {
         return Err(damaged(
             "is not a Probity backup (`probity cluster backup` writes one)".to_owned(),
@@ -222,12 +266,12 @@ fn segments(files: HistoryFiles) -> impl Iterator<Item = SegmentData> {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use probity_proto::v1::{BackupEnd, StateRow, StateRows};
 
     use super::*;
 
-    fn small() -> Vec<BackupPart> {
+    pub(crate) fn small() -> Vec<BackupPart> {
         // Even a new state has one row.
         let mut state = probity_core::State::new();
         // The hash includes a changed row only after `take_changes`.

@@ -4,15 +4,19 @@
 //! file goes only after its successor was written and checked.
 
 use std::error::Error;
+use std::path::Path;
 use std::time::Duration;
 
 use jiff::Timestamp;
 use probity_coordinator_node::Node;
+use probity_coordinator_node::history_files::HistoryFiles;
 use probity_proto::v1::WarningKind;
+use probity_replica::Backup;
 use probity_rpc::client::describe;
 use tokio::task::spawn_blocking;
 use tokio_util::sync::CancellationToken;
 
+use crate::backups::complete::{Archive, Contents};
 use crate::backups::file::{Writer, parts};
 use crate::backups::rotation::{BackupsConfig, Series};
 
@@ -21,13 +25,19 @@ const PAUSE: Duration = Duration::from_secs(300);
 
 type Failure = Box<dyn Error + Send + Sync>;
 
-pub(crate) async fn run(node: Node, name: String, config: BackupsConfig, stop: CancellationToken) {
+pub(crate) async fn run(
+    node: Node,
+    name: String,
+    config: BackupsConfig,
+    contents: Contents,
+    stop: CancellationToken,
+) {
     let pause = PAUSE.min(config.every);
     let work = async {
         let mut wait = pause;
         loop {
             tokio::time::sleep(wait).await;
-            let result = back_up_if_due(&node, &name, &config).await;
+            let result = back_up_if_due(&node, &name, &config, contents.clone()).await;
             wait = *result.as_ref().unwrap_or(&pause);
             let problem = result.err().map(|error| {
                 let (dir, error) = (config.dir.display(), describe(&*error));
@@ -45,12 +55,15 @@ async fn back_up_if_due(
     node: &Node,
     name: &str,
     config: &BackupsConfig,
+    contents: Contents,
 ) -> Result<Duration, Failure> {
     let (name, BackupsConfig { dir, every, keep }) = (name.to_owned(), config.clone());
     let cluster_id = node.query(|state, _| state.meta().cluster_id.clone()).await?;
     let now = Timestamp::now();
+    let is_complete = !contents.encrypt_to.is_empty();
     let look = move || {
         let series = Series::open(&dir, &name, &cluster_id)?;
+        let series = if is_complete { series.complete() } else { series };
         series.newest(now).map(|newest| (series, newest))
     };
     let (series, newest) = spawn_blocking(look).await??;
@@ -61,18 +74,35 @@ async fn back_up_if_due(
     let (state, history) = (node.backup().await??, node.shared.history_files.clone());
     let write = move || {
         let path = series.path(now);
-        let mut writer = Writer::create(&path)?;
-        for part in parts(state, Some(history)) {
-            writer.add_part(part?)?;
-        }
-        let (found, listed) = writer.history_files();
-        if found < listed {
-            tracing::warn!(path = %path.display(), found, listed, "a backup lacks history files");
-        }
-        let (_, _, bytes) = writer.finish()?;
+        let bytes = if is_complete {
+            let mut archive = Archive::create(&path, &contents)?;
+            add_state(&mut archive.state, state, history, &path)?;
+            archive.finish()?
+        } else {
+            let mut writer = Writer::create(&path)?;
+            add_state(&mut writer, state, history, &path)?;
+            let (_, _, bytes) = writer.finish()?;
+            bytes
+        };
         tracing::info!(path = %path.display(), bytes, "wrote a backup");
         series.remove_old(&path, keep)?;
         Ok(every)
     };
     spawn_blocking(write).await?
+}
+
+fn add_state(
+    writer: &mut Writer,
+    state: Backup,
+    history: HistoryFiles,
+    path: &Path,
+) -> Result<(), Failure> {
+    for part in parts(state, Some(history)) {
+        writer.add_part(part?)?;
+    }
+    let (found, listed) = writer.history_files();
+    if found < listed {
+        tracing::warn!(path = %path.display(), found, listed, "a backup lacks history files");
+    }
+    Ok(())
 }

@@ -11,6 +11,8 @@ use jiff::Timestamp;
 use probity_rpc::config::Time;
 use probity_rpc::config_object;
 
+use crate::backups::complete::encryptor;
+
 /// The time in a file's name.
 const TIME: &str = "%Y%m%dT%H%M%SZ";
 /// The names of two backups must differ.
@@ -36,12 +38,25 @@ config_object! {
         every: Time = "24h",
         /// Number of backups that stay. With 0, none is written.
         keep: usize = "7",
+        /// Public keys from `age-keygen`. With one or more, backups are encrypted, and also contain
+        /// the server's keys, secrets, settings and resource files.
+        encrypt_to: Vec<String> = "[]",
     }
 }
 
 impl BackupsFile {
+    /// The keys also apply to `probity backup`, even with `keep: 0`.
+    pub(crate) fn checked_keys(&self, problems: &mut Vec<String>) -> Vec<String> {
+        if !self.encrypt_to.is_empty()
+            && let Err(error) = encryptor(&self.encrypt_to)
+        {
+            problems.push(format!("backups.encryptTo: {error}"));
+        }
+        self.encrypt_to.clone()
+    }
+
     pub(crate) fn checked(self, data: &Path, problems: &mut Vec<String>) -> Option<BackupsConfig> {
-        let BackupsFile { dir, every: Time(every), keep } = self;
+        let BackupsFile { dir, every: Time(every), keep, .. } = self;
         if every < EVERY_MIN {
             problems.push(format!("backups.every: {every:?} is too short: expected 1s or more"));
         }
@@ -55,6 +70,7 @@ impl BackupsFile {
 pub struct Series {
     dir: PathBuf,
     prefix: String,
+    suffix: &'static str,
 }
 
 impl Series {
@@ -62,23 +78,28 @@ impl Series {
     pub fn open(dir: &Path, writer: &str, cluster_id: &str) -> io::Result<Series> {
         probity_server::private_dir::create(dir)?;
         let id: String = cluster_id.chars().filter(char::is_ascii_alphanumeric).collect();
-        Ok(Series { dir: dir.to_owned(), prefix: format!("{writer}-{id}-") })
+        Ok(Series { dir: dir.to_owned(), prefix: format!("{writer}-{id}-"), suffix: ".backup" })
+    }
+
+    /// The complete backups of the same writer. They rotate separately.
+    pub(crate) fn complete(self) -> Series {
+        Series { suffix: ".tar.age", ..self }
     }
 
     /// The path of a backup that begins at `time`.
     pub fn path(&self, time: Timestamp) -> PathBuf {
-        self.dir.join(format!("{}{}.backup", self.prefix, time.strftime(TIME)))
+        self.dir.join(format!("{}{}{}", self.prefix, time.strftime(TIME), self.suffix))
     }
 
     /// The time of the last backup up to `now`. A later one comes from a wrong clock.
     pub(crate) fn newest(&self, now: Timestamp) -> io::Result<Option<Timestamp>> {
-        Ok(self.list(".backup")?.into_iter().map(|(time, _)| time).rfind(|time| *time <= now))
+        Ok(self.list(self.suffix)?.into_iter().map(|(time, _)| time).rfind(|time| *time <= now))
     }
 
     /// Leaves `keep` backups, one of which is `written`. Also removes what a crash left unfinished.
     pub fn remove_old(&self, written: &Path, keep: usize) -> io::Result<()> {
-        let others = self.list(".backup")?.into_iter().rev().filter(|(_, path)| path != written);
-        let unfinished = self.list(".backup.partial")?.into_iter();
+        let others = self.list(self.suffix)?.into_iter().rev().filter(|(_, path)| path != written);
+        let unfinished = self.list(&format!("{}.partial", self.suffix))?.into_iter();
         let abandoned = unfinished.filter(|(_, path)| path.as_path() < written);
         let mut old = others.skip(keep.saturating_sub(1)).chain(abandoned);
         old.try_for_each(|(_, path)| std::fs::remove_file(path))

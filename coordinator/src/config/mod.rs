@@ -1,5 +1,6 @@
 //! The configuration of a coordinator. It comes from `coordinator.yaml`, or `probity up` builds it.
 
+mod backup;
 mod secrets;
 mod shared;
 mod up;
@@ -11,6 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::auth::openid::{OpenIdConfig, OpenIdFile};
+use crate::backups::complete::Contents;
 use crate::backups::rotation::{BackupsConfig, BackupsFile};
 use crate::http_tls::{HttpCertificate, HttpTls};
 use crate::pods::config::{KubernetesConfig, KubernetesFile};
@@ -66,6 +68,10 @@ pub struct CoordinatorConfig {
     pub http_tls: HttpTls,
     /// The backups that this member writes by itself.
     pub backups: Option<BackupsConfig>,
+    /// The public keys to which complete backups are encrypted.
+    pub backup_keys: Vec<String>,
+    /// What a complete backup contains, if this coordinator is a part of `up`.
+    pub up_contents: Option<Contents>,
     /// The directory with the secrets.
     pub secrets_dir: Option<PathBuf>,
     /// If true, resources cannot use a secret that has no allow file. For the secret `NAME`, the
@@ -335,6 +341,8 @@ impl CoordinatorConfig {
         let config = CoordinatorConfig {
             cluster: required(file.cluster, "cluster", path)?,
             name: required(file.name, "name", path)?,
+            backup_keys: file.backups.iter().flat_map(|b| b.checked_keys(&mut problems)).collect(),
+            up_contents: None,
             backups: file.backups.and_then(|backups| backups.checked(&data_dir, &mut problems)),
             data_dir,
             http: required(file.listen.http, "listen.http", path)?.0,

@@ -180,6 +180,7 @@ impl UpFile {
         let authority = self.authority();
         let UpFile { mut file, mut written, .. } = self;
         written["externalUrl"] = file.external_url.as_ref().map(|url| url.0.as_str()).into();
+        written["advertise"] = file.advertise.as_ref().map(|address| address.0.as_str()).into();
         let public_name = public_name(&file, http);
         let host = public_name.as_deref().unwrap_or(host);
         let reached_at = |address: SocketAddr| match address.ip().is_unspecified() {

@@ -29,6 +29,7 @@ use crate::auth::forward::Forward;
 use crate::auth::issuer::cannot_issue;
 use crate::auth::openid::OpenId;
 use crate::auth::{Admitted, Authorizer};
+use crate::backups::regular;
 use crate::config::CoordinatorConfig;
 use crate::egress::{Egress, Policy, Proxy};
 use crate::grpc::OperatorService;
@@ -337,7 +338,8 @@ impl Member {
         }
         if let Some(backups) = config.backups.clone() {
             let name = config.name.clone();
-            self.spawn(crate::backups::regular::run(node.clone(), name, backups, stop.clone()));
+            let contents = config.backup_contents();
+            self.spawn(regular::run(node.clone(), name, backups, contents, stop.clone()));
         }
         let endpoints = common.endpoints.clone();
         let unreachable = endpoints.unreachable.subscribe();

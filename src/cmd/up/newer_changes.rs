@@ -22,9 +22,11 @@ use probity_proto::v1::{Resource, ResourceKey};
 use probity_resources::{Parsed, current_form, owned_slo};
 use serde::{Deserialize, Serialize};
 
+use crate::Fail;
 use crate::cmd::ca;
 use crate::output::print_err;
 
+const FILE: &str = "applied-hashes.json";
 const NAMED_MAX: usize = 10;
 /// How soon `status` knows of a difference.
 const COMPARE_EVERY: Duration = Duration::from_secs(1);
@@ -77,7 +79,7 @@ fn hash(document: &str) -> String {
 
 impl NewerChanges {
     pub(super) fn new(data_dir: &Path) -> NewerChanges {
-        NewerChanges { path: data_dir.join("applied-hashes.json"), written: Arc::default() }
+        NewerChanges { path: data_dir.join(FILE), written: Arc::default() }
     }
 
     pub(super) fn set_files(&mut self, parsed: Parsed) {
@@ -172,6 +174,19 @@ impl NewerChanges {
             }
         }
     }
+}
+
+/// Transfers the hashes in a complete backup to the restored cluster. Otherwise its first start
+/// would overwrite the changes that the old server had kept.
+pub(crate) fn keep_after_restore(data_dir: &Path, old_id: &str, new_id: &str) -> Result<(), Fail> {
+    let path = data_dir.join(FILE);
+    let text = std::fs::read_to_string(&path).unwrap_or_default();
+    let mut hashes: Hashes = serde_json::from_str(&text).unwrap_or_default();
+    if hashes.cluster != old_id {
+        return Ok(());
+    }
+    new_id.clone_into(&mut hashes.cluster);
+    ca::write(&path, &serde_json::to_string(&hashes).unwrap_or_default(), 0o600)
 }
 
 /// Names the first resources, each with its file.

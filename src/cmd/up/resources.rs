@@ -33,7 +33,7 @@ const READ_EVERY: Duration = Duration::from_secs(60);
 pub(super) struct Resources {
     /// What can be read only once: standard input, pipes, and the demo.
     pub(super) fixed: Vec<SourceFile>,
-    paths: Vec<PathBuf>,
+    pub(super) paths: Vec<PathBuf>,
     /// Whether the only path is the folder of `add`, which the user has not named. It may be
     /// missing, or belong to another tool.
     pub(super) is_default: bool,

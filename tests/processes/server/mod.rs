@@ -2,6 +2,7 @@
 
 mod backups;
 mod clusters;
+mod complete_backups;
 mod containers;
 mod credentials;
 mod files;
