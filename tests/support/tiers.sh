@@ -18,7 +18,7 @@ full_cheap=(style repository custom-resources examples)
 system_waiting=(real-weather quiet-hour soak)
 system_alone=(deny more-seeds new-seeds fuzz upgrade bad-days game-day-kills differences vm
     drills explore tutorial packages crates cross kubernetes live-burn-alerts journeys second-look
-    dashboard playwright failover own-traffic places imported-slos)
+    dashboard playwright failover own-traffic places imported-slos years)
 declare -A steps_of=(
     [basic]="style build repository ${basic_real_time[*]} ${basic_pure[*]}"
     [full]="install full-build ${full_cheap[*]} ${full_real_time[*]} ${full_browser[*]}
@@ -238,6 +238,7 @@ step_drills() { with "prometheus-alertmanager openssl python3" tests/drills/run;
 step_explore() { with "python3 nginx dnsmasq redis-server" tests/explore/run; }
 step_failover() { with "python3 ip redis-server redis-cli" tests/failover/run; }
 step_places() { with "python3 ip nft nginx squid dnsmasq openssl curl" tests/places/run; }
+step_years() { with "python3 ip openssl age-keygen" tests/years/run; }
 step_own_traffic() { with "python3 ip dnsmasq dig" tests/failover/own-traffic; }
 step_journeys() { with "npm chromium" tests/runner/run test_cells test_projects test_example; }
 step_playwright() { with "npm chromium openssl" tests/runner/run test_comparison; }
