@@ -67,8 +67,7 @@ const AWAITED_US: i64 = 60 * 1_000_000;
 /// Maximum number of removed probers for which the state remembers the last accepted row. A prober
 /// that returns may have missed the acknowledgement of that row, and would send it again.
 pub const DEPARTED_KEPT: usize = 1_000;
-/// The record of a long-silent prober cannot be deleted while the prober still has assignments. The
-/// deletion is tried again after this long.
+/// If the record of a long-silent prober must stay, the deletion is tried again after this long.
 const FORGET_RETRY_US: i64 = 24 * 3_600 * 1_000_000;
 
 /// Handles the prober timers that expired when the current command advanced the clock. `before` is
@@ -127,10 +126,13 @@ pub(crate) fn apply_due_changes(state: &mut State, before: i64) {
 }
 
 /// Tries to delete the record of a prober that has been silent for a long time. The record must
-/// stay while some of the prober's slots have no outcome. In that case, schedules another attempt
-/// after [`FORGET_RETRY_US`].
+/// stay while some of the prober's slots have no outcome, and while its whole zone is silent: its
+/// ticket reports the lost zone. In both cases, tries again after [`FORGET_RETRY_US`].
 fn forget(state: &mut State, prober: ProberRecord) {
-    if assign::of_prober(state, &prober.name).next().is_some() {
+    let is_missed = state.follows(Rule::SilentZoneStays)
+        && is_zone_silent(state, &prober)
+        && !invited::may_leave(state, &prober);
+    if is_missed || assign::of_prober(state, &prober.name).next().is_some() {
         let forget_at_us = state.now().saturating_add(FORGET_RETRY_US);
         state.put_prober(ProberRecord { forget_at_us, ..prober });
         return;

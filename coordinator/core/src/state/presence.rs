@@ -8,7 +8,7 @@ use probity_proto::v1::ProberRecord;
 const SILENT_ALERT_AFTER_US: i64 = 600 * 1_000_000;
 /// How long a prober must be absent before its record is deleted. This keeps the records of
 /// short-lived probers from piling up. A record stays longer if some of the prober's slots are not
-/// accounted for yet.
+/// accounted for yet, or if its whole zone is silent.
 pub(crate) const FORGET_AFTER_US: i64 = 7 * 24 * 3_600 * 1_000_000;
 /// The cluster counts how often each prober drops out and comes back ("flaps"). That count is reset
 /// to zero if the prober stays alive this long.

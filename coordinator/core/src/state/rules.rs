@@ -99,6 +99,8 @@ rules! {
     /// A game day tests whether its own extra runs cause failures, and waits for the outage of an
     /// earlier attempt to end.
     SpareTargets = 6;
+    /// The probers of a silent zone are not forgotten, so their tickets stay open.
+    SilentZoneStays = 6;
     /// A game day whose load crashes cannot pass.
     LoadMustLast = 6;
     /// The checks after the last fault also run after an abort, or are listed as unknown.

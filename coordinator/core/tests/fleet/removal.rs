@@ -1,9 +1,10 @@
 //! Probers that stay silent, or that an operator removes.
 
+use probity_core::alerting::words;
 use probity_core::assign;
 use probity_proto::v1::*;
 
-use super::{WEB, three};
+use super::{WEB, three, three_in};
 use crate::common::*;
 
 const DAY: i64 = 24 * HOUR;
@@ -30,7 +31,7 @@ fn prober_silent_for_10_minutes_raises_one_alert() {
     assert_eq!(silent_alerts(&world), [("p2".to_owned(), true)]);
     let episode = world.state.episodes.prefix("default/prober:").next().expect("one");
     assert_eq!(episode.labels["alertname"], "ProbityProberSilent");
-    let summary = probity_core::alerting::words::summary_at_firing(episode);
+    let summary = words::summary_at_firing(episode);
     assert!(summary.contains("prober p2 has been silent for 10 min"), "{summary}");
     world.pass(HOUR);
     assert_eq!(silent_alerts(&world).len(), 1, "one episode per silence");
@@ -143,6 +144,23 @@ fn record_of_a_silent_prober_is_dropped_after_a_week() {
     world.pass(9 * DAY);
     assert!(world.state.probers.get("p0").is_some());
     world.delete("Probe", "web");
+    world.join("p1", "a");
     world.pass(3 * DAY);
     assert!(world.state.probers.get("p0").is_none(), "tried again each day");
+}
+
+#[test]
+fn ticket_of_a_silent_zone_stays_open_until_the_zone_has_a_prober() {
+    let mut world = three_in(["a", "a", "b"]);
+    world.leave(&["p2"]);
+    world.delete("Probe", "web");
+    (0..10).for_each(|_| world.pass(DAY));
+    assert_eq!(silent_alerts(&world), [("p2".to_owned(), true)]);
+
+    world.join("p3", "b");
+    world.pass(DAY + S);
+
+    let episode = world.state.episodes.prefix("default/prober:").next().expect("a ticket");
+    let heading = words::of(&world.state, episode).heading;
+    assert_eq!(heading, "ENDED: prober p2 was removed while it was still silent");
 }

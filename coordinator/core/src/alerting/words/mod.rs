@@ -115,6 +115,7 @@ pub fn in_time_zone(state: &State, episode: &EpisodeRecord, zone: LocalTime<'_>)
         own.remove(NEXT_STEP);
         say_resolved(&mut words, episode, outage, own.contains_key(SUMMARY));
         say_unrecovered_zones(&mut words, episode, state);
+        say_prober_removed(&mut words, episode, state);
         if let Some(title) = say_unrepaired(&mut words, episode) {
             own.entry(SUMMARY.to_owned()).and_modify(|summary| *summary = title);
         }
@@ -385,6 +386,19 @@ fn say_unrecovered_zones(words: &mut Words, episode: &EpisodeRecord, state: &Sta
     let observed = episode.evidence.as_ref().and_then(|evidence| evidence.observed.as_ref());
     if observed.is_some_and(|observed| zones::list(&observed.failing_zones) == failing) {
         words.heading = words.heading.replacen("RESOLVED", "ENDED", 1);
+    }
+}
+
+/// Rewrites the words about a silent prober that was deleted or forgotten, and has not returned.
+fn say_prober_removed(words: &mut Words, episode: &EpisodeRecord, state: &State) {
+    let fired = episode.evidence.as_ref().and_then(|evidence| evidence.problem.as_ref());
+    if matches!(fired, Some(Problem::ProberSilent(_)))
+        && let Some(gone) = state.departed.get(&problem::subject(episode))
+        && gone.gone_at_us == episode.resolved_at_us
+    {
+        words.headline = format!("prober {} was removed while it was still silent", gone.name);
+        words.summary.clone_from(&words.headline);
+        words.heading = format!("ENDED: {}", words.summary);
     }
 }
 
