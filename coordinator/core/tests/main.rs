@@ -53,6 +53,7 @@ mod rehearsals;
 mod relapses;
 mod replicated;
 mod revocations;
+mod rollback;
 mod route_hours;
 mod routing;
 mod rows;

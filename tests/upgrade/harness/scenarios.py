@@ -40,10 +40,7 @@ def rolling(trial: Trial) -> None:
     trial.step("upgrade c3, and return it to the old build")
     trial.restart(SIGTERM, trial.new, "c3")
     trial.writer.wait_for_changes()
-    cluster.stop(SIGTERM, "c3")
-    (cluster.data("c3") / "format").unlink()
-    cluster.start(trial.old, "c3")
-    cluster.wait_until_healthy()
+    roll_back(trial, "c3")
     trial.check()
 
     trial.step("the old c3 loses its data, and catches up from a snapshot of the new leader")
@@ -84,6 +81,41 @@ def rolling(trial: Trial) -> None:
         damaged = list(cluster.data(prober).glob("*.damaged"))
         require_equal(f"stores that {prober} set aside", damaged, [])
     trial.finish()
+
+
+def half_way_back(trial: Trial) -> None:
+    """Upgrades a majority, lets it lead through outages, and returns it to the old build."""
+    cluster, workload = trial.cluster, trial.workload
+    trial.prepare("under-old", "under-new")
+    cluster.lead("c1")
+    workload.break_targets("under-old")
+
+    trial.step("upgrade c2 and c3; c2 pages, resolves, and applies a probe")
+    for member in MEMBERS[1:]:
+        trial.restart(SIGTERM, trial.new, member)
+    cluster.lead("c2")
+    workload.repair_targets("under-old")
+    workload.break_targets("under-new")
+    workload.apply("written-quorum.yaml", "written-quorum")
+    trial.check()
+
+    trial.step("return c2 and c3 to the old build")
+    for member in MEMBERS[1:]:
+        roll_back(trial, member)
+    workload.repair_targets("under-new")
+    trial.check()
+    trial.compare_hashes()
+    for member in MEMBERS:
+        log = (cluster.directory / f"{member}.log").read_text()
+        require_equal(f"repairs of {member}", log.count("replaced the state"), 0)
+
+
+def roll_back(trial: Trial, member: str) -> None:
+    """Follows "Before the command version is raised" in docs/how-to/upgrade.md."""
+    trial.cluster.stop(SIGTERM, member)
+    (trial.cluster.data(member) / "format").unlink()
+    trial.cluster.start(trial.old, member)
+    trial.cluster.wait_until_healthy()
 
 
 def require_unfinished_upgrade(trial: Trial) -> None:
@@ -227,6 +259,7 @@ class Scenario:
 
 SCENARIOS = {
     "rolling": Scenario(rolling),
+    "half-way-back": Scenario(half_way_back),
     "way-back": Scenario(way_back),
     "restore-members": Scenario(partial(restore, MEMBERS)),
     "restore": Scenario(partial(restore, (*MEMBERS, *PROBERS))),
@@ -235,5 +268,7 @@ SCENARIOS = {
     "single-stop": Scenario(full_stop, MEMBERS[:1]),
     "single-kill": Scenario(kill_after_changes, MEMBERS[:1]),
 }
+# The scenarios in which members of both builds run side by side.
+MIXED = ("rolling", "half-way-back")
 # The scenarios that each release passes, however old it is.
 OF_ALL_RELEASES = ("restore", "full-stop", "kill", "single-stop", "single-kill")

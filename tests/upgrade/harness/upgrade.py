@@ -15,7 +15,7 @@ from scripting.waiting import Failure
 
 from . import builds
 from .cluster import Cluster
-from .scenarios import OF_ALL_RELEASES, SCENARIOS
+from .scenarios import MIXED, OF_ALL_RELEASES, SCENARIOS
 from .trial import Trial
 
 
@@ -42,7 +42,7 @@ def choose(commit: str | None, only: list[str] | None) -> list[tuple[str, str]]:
     else:
         pairs = [(builds.LAST_RELEASE, name) for name in SCENARIOS]
         pairs += [(older, name) for older in builds.OLDER_RELEASES for name in OF_ALL_RELEASES]
-    pairs = [(old, name) for old, name in pairs if name != "rolling" or builds.can_roll(old)]
+    pairs = [(old, name) for old, name in pairs if name not in MIXED or builds.can_roll(old)]
     return [(old, name) for old, name in pairs if not only or name in only]
 
 
@@ -64,7 +64,7 @@ def main() -> int:
         parser.error("PROBITY_OLD is set: name its commit")
     pairs = choose(arguments.commit, arguments.only)
     if not pairs:
-        parser.error(f"cannot run `rolling`: commits before {builds.LAST_RELEASE} need a full stop")
+        parser.error(f"cannot mix builds: commits before {builds.LAST_RELEASE} need a full stop")
     old = {commit: builds.old_program(commit) for commit in dict(pairs)}
     new = builds.new_program()
     with ThreadPoolExecutor(arguments.jobs) as pool:

@@ -16,7 +16,7 @@ use super::{
 use crate::alerting::conditions::watched;
 use crate::refusal::refused;
 use crate::state::facts::Moment;
-use crate::state::{State, events};
+use crate::state::{Rule, State, events};
 use crate::table::path_key;
 
 /// The reason in the report of a game day that two releases have worked on.
@@ -155,7 +155,7 @@ pub(crate) fn on_halt(state: &mut State) {
 fn abort_all(state: &mut State, reason: &str) {
     for key in super::running(state) {
         if let Some(mut day) = state.game_days.get(&key).cloned() {
-            day.closing_cancelled = true;
+            day.closing_cancelled = state.follows(Rule::ClosingChecks);
             undo::abort(state, &mut day, reason);
             state.game_days.put(day);
         }

@@ -88,7 +88,8 @@ pub(super) fn is_covered(day: &GameDayRecord, run: &RunStreak) -> bool {
 }
 
 /// Adds runs to the game day `key`.
-pub(super) fn add(state: &mut State, key: &str, probe: &str, new: RunStreak) {
+pub(super) fn add(state: &mut State, key: &str, probe: &str, mut new: RunStreak) {
+    new.is_rejected &= state.follows(Rule::AddedFields);
     let Some(day) = state.game_days.get(key) else { return };
     let (Some(plan), Some(evidence)) = (&day.plan, &day.evidence) else { return };
     if new.until_us <= day.started_at_us || is_dropped(day, probe) {

@@ -5,7 +5,8 @@
 //! new game days. When every member understands the new version, the leader commits it, and
 //! `migrate` converts the state.
 //!
-//! The members' states may differ in texts and added fields by then. So they take the leader's
+//! Until then, no record gets a new field, so that a member can return to the old release.
+//! The members' states may still differ in texts. So they take the leader's
 //! state once, and from there on their hashes must be equal
 //! ([`crate::cluster::state_differences`]). `older_stores.rs` takes over the state of a release
 //! before the last one.
