@@ -335,7 +335,7 @@ const OF_HISTORY: [Setter<(HistoryOf, Period)>; 4] = [
         |(_, period), value| {
             let invalid = format!("until={value:?}: expected a time such as 2026-12-17T03:00:00Z");
             let time = value.parse::<jiff::Timestamp>().map_err(|_| bad_request(invalid))?;
-            set(&mut period.until_us, Some(dates::log_us(time.as_microsecond())))
+            set(&mut period.until_us, Some(time.as_microsecond() + dates::ahead_us()))
         },
     ),
     (

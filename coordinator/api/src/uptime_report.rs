@@ -7,6 +7,7 @@ use jiff::tz::TimeZone;
 use jiff::{Timestamp, ToSpan};
 use probity_api::{Answer, History, Metadata, ProbeUptime, UptimeReport};
 use probity_coordinator_node::{Live, ProposeError, dates};
+use probity_core::history::Tier;
 use probity_core::{Record, State, checks, resource_key};
 use probity_proto::ResourceKind;
 use probity_proto::times::HOUR_US;
@@ -109,9 +110,10 @@ fn begin(query: &UptimeQuery, now_us: i64) -> Result<(UptimeReport, Range<i64>),
     })?;
     let this_month = zone.to_datetime(dates::timestamp(now_us)).date().first_of_month();
     let month = query.month.unwrap_or(this_month.saturating_sub(1.month()));
+    let ahead_us = Tier::HOURS.buckets_in(dates::ahead_us()) * HOUR_US;
     let [from_us, until_us] = [month, month.saturating_add(1.month())].map(|day| {
         let start = zone.to_timestamp(day.into()).unwrap_or(Timestamp::MAX);
-        (dates::log_us(start.as_microsecond()).max(0) + HOUR_US - 1) / HOUR_US * HOUR_US
+        (start.as_microsecond().max(0) + HOUR_US - 1) / HOUR_US * HOUR_US + ahead_us
     });
     let report = UptimeReport {
         month: month.strftime("%Y-%m").to_string(),
@@ -166,7 +168,6 @@ fn item(of: HistoryOf, history: History, length_us: i64) -> ProbeUptime {
 
 #[cfg(test)]
 mod tests {
-    use probity_core::history::Tier;
     use probity_rpc::access::{Caller, Credential, Grant};
 
     use super::*;

@@ -142,6 +142,36 @@ fn corrected_step_costs_no_token_and_revives_none() {
     }
 }
 
+#[test]
+fn second_wrong_step_keeps_the_dates_since_the_first_one() {
+    let mut world = after_an_outage(COMMAND_VERSION);
+    step_forward(&mut world, YEAR);
+    set_ahead(&mut world, YEAR);
+    let between_us = world.time_us;
+
+    // The clocks step two years ahead, and the first year only uses up the difference.
+    step_forward(&mut world, YEAR);
+    set_ahead(&mut world, 2 * YEAR);
+
+    assert_eq!(world.state.calendar().date_us(between_us), between_us - YEAR);
+    let all = periods::report(&world.state, "default", "web");
+    let month = all.last().expect("the present month");
+    assert_eq!((month.is_final, month.totals.bad), (false, 30));
+}
+
+#[test]
+fn wrong_step_without_a_gap_closes_no_month() {
+    let mut world = after_an_outage(COMMAND_VERSION);
+    (0..144).for_each(|_| world.pass(HOUR / 2));
+
+    set_ahead(&mut world, YEAR - 2 * DAY);
+    world.pass(30 * S);
+    set_ahead(&mut world, 0);
+
+    let all = periods::report(&world.state, "default", "web");
+    assert!(all.iter().all(|month| !month.is_final), "{all:?}");
+}
+
 fn maintain(world: &mut World, spec: MaintenanceSpec) {
     let spec = MaintenanceSpec { names: vec!["web".to_owned()], ..spec };
     world.put(vec![resource("Maintenance", "work", Spec::Maintenance(spec))]);

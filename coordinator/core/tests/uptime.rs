@@ -50,27 +50,30 @@ impl Site {
         }
     }
 
+    fn sums_of(&self, tier: Tier) -> Sums {
+        let mut cells = Vec::new();
+        let mut outages = Vec::new();
+        let state = &self.world.state;
+        let time_us = START - HOUR + state.calendar().ahead_us()..i64::MAX;
+        let selection = Selection::by_date(state, tier, [WEB.to_owned()].into(), time_us);
+        selection.read_pieces(
+            |hash| self.files.get(&hash).cloned(),
+            |_, piece| {
+                let Piece::Times(times) = piece else { return };
+                cells.extend_from_slice(&times.total);
+                times.outages.iter().for_each(|span| span.add_to(&mut outages, usize::MAX));
+            },
+        );
+        let seconds = |ms: i64| (ms + 500) / 1_000;
+        Sums {
+            watched: seconds(cells.iter().map(|cell| cell.watched_ms).sum()),
+            down: seconds(cells.iter().map(|cell| cell.down_ms).sum()),
+            outages: outages.iter().map(|span| seconds(span.until_ms - span.from_ms)).collect(),
+        }
+    }
+
     fn sums(&self) -> Sums {
-        let [fine, coarse] = Tier::ALL.map(|tier| {
-            let mut cells = Vec::new();
-            let mut outages = Vec::new();
-            let selection =
-                Selection::of(&self.world.state, tier, [WEB.to_owned()].into(), 0..i64::MAX);
-            selection.read_pieces(
-                |hash| self.files.get(&hash).cloned(),
-                |_, piece| {
-                    let Piece::Times(times) = piece else { return };
-                    cells.extend_from_slice(&times.total);
-                    times.outages.iter().for_each(|span| span.add_to(&mut outages, usize::MAX));
-                },
-            );
-            let seconds = |ms: i64| (ms + 500) / 1_000;
-            Sums {
-                watched: seconds(cells.iter().map(|cell| cell.watched_ms).sum()),
-                down: seconds(cells.iter().map(|cell| cell.down_ms).sum()),
-                outages: outages.iter().map(|span| seconds(span.until_ms - span.from_ms)).collect(),
-            }
-        });
+        let [fine, coarse] = Tier::ALL.map(|tier| self.sums_of(tier));
         assert_eq!((fine.watched, fine.down), (coarse.watched, coarse.down), "the tiers differ");
         coarse
     }
@@ -194,4 +197,31 @@ fn failed_run_of_a_daily_job_stands_until_its_next_run() {
     }
 
     assert_eq!(site.sums().outages, [27 * 3_600]);
+}
+
+#[test]
+fn outage_keeps_its_date_after_a_wrong_step_of_the_clocks() {
+    const FAR: i64 = 100 * 24 * HOUR + 2_400 * S;
+    let forward = SetClock { ahead_us: 0, skipped_us: FAR };
+    let back = SetClock { ahead_us: FAR, skipped_us: 0 };
+    for steps in [[forward, back], [back, SetClock::default()]] {
+        let mut site = Site::new(&["a"], 10);
+        site.run(120, &[]);
+        site.run(300, &["a"]);
+        site.run(120, &[]);
+        let before = site.sums();
+
+        for step in steps {
+            site.world.time_us += step.skipped_us;
+            site.world.apply(command::Op::SetClock(step));
+            site.run(60, &[]);
+        }
+        let unsettled = site.sums_of(Tier::HOURS);
+        site.run(3 * 3_600, &[]);
+
+        for after in [unsettled, site.sums_of(Tier::HOURS)] {
+            assert_eq!(after.down, before.down, "{steps:?}");
+            assert_eq!(after.outages, before.outages, "{steps:?}");
+        }
+    }
 }

@@ -43,7 +43,7 @@ pub fn log_us(date_us: i64) -> i64 {
     read(|time| time.log_us(date_us))
 }
 
-/// The date of a time in a ledger, which has the present difference for its whole window.
+/// The date of a time in a ledger or a history, which have the present difference throughout.
 pub fn of_ledger(log_us: i64) -> Timestamp {
     Timestamp::from_microsecond(log_us.saturating_sub(ahead_us())).unwrap_or_default()
 }

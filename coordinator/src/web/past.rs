@@ -11,6 +11,7 @@ use probity_api::{History, Probe};
 use probity_coordinator_api::histories;
 use probity_coordinator_api::history::{HistoryOf, Period};
 use probity_coordinator_api::{self as api, spending, surroundings};
+use probity_coordinator_node::dates;
 use probity_core::admission::Change;
 use probity_core::alerting::reach::{self, Answers};
 use probity_core::history::Tier;
@@ -63,7 +64,7 @@ impl RangeQuery {
 
 pub(super) fn period_between(from_s: i64, to_s: i64) -> Period {
     let length_us = (to_s - from_s).max(RANGE_MIN_S) * 1_000_000;
-    Period { length_us, until_us: Some(to_s * 1_000_000), step_us: None }
+    Period { length_us, until_us: Some(to_s * 1_000_000 + dates::ahead_us()), step_us: None }
 }
 
 impl Reader {

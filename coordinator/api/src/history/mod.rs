@@ -90,7 +90,7 @@ async fn read(
             readings.push(Reading { sums: Sums::default(), uptime, targets_left_out });
         }
         let checks = owners.keys().cloned().collect();
-        (Selection::of(state, steps.tier, checks, steps.time_us()), steps, owners, readings)
+        (Selection::by_date(state, steps.tier, checks, steps.time_us()), steps, owners, readings)
     };
     let (selection, steps, owners, mut readings) = node.read_state("history", select).await?;
     let files = node.history_files();

@@ -11,7 +11,7 @@ const STEPS_USUAL: i64 = 360;
 pub struct Period {
     /// How far the period reaches back.
     pub length_us: i64,
-    /// `None`: until now.
+    /// A date plus the present difference to calendar time. `None`: until now.
     pub until_us: Option<i64>,
     /// The length of a step, rounded up to whole buckets. `None`: a step that suits a chart.
     pub step_us: Option<i64>,

@@ -71,7 +71,7 @@ impl Sums {
             }
         }
         History {
-            from: first_date(steps.from_us, steps.step_us, steps.count),
+            from: dates::of_ledger(steps.from_us),
             step_seconds: steps.step_us / 1_000_000,
             total: series(String::new(), &total),
             zones: self.0.into_iter().map(|(zone, steps)| series(zone, &steps)).collect(),
@@ -97,11 +97,4 @@ fn series(zone: String, steps: &[Step]) -> Series {
         phase_seconds: phases.map(|(name, column)| (name.to_owned(), seconds(column))).collect(),
         ..Series::default()
     }
-}
-
-/// The date at which a chart begins. Its steps are equally long, so the newest one decides.
-fn first_date(from_us: i64, step_us: i64, count: usize) -> jiff::Timestamp {
-    let length_us = step_us * count.saturating_sub(1) as i64;
-    let date_us = dates::date_us(from_us + length_us) - length_us;
-    jiff::Timestamp::from_microsecond(date_us).unwrap_or_default()
 }

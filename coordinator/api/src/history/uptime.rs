@@ -251,8 +251,8 @@ fn find_lane<'a>(
 fn period(span: &DownSpan, targets: f64) -> DownPeriod {
     let down_ms = (span.down_ms as f64 / targets).min((span.until_ms - span.from_ms) as f64);
     DownPeriod {
-        start: dates::timestamp(span.from_ms * 1_000),
-        end: dates::timestamp(span.until_ms * 1_000),
+        start: dates::of_ledger(span.from_ms * 1_000),
+        end: dates::of_ledger(span.until_ms * 1_000),
         down_seconds: down_ms.round() / 1e3,
         is_estimate: false,
     }

@@ -13,7 +13,7 @@ use super::{access, silent_members, tokens};
 use crate::fleet::push;
 use crate::gameday::launch;
 use crate::slo::clock_steps;
-use crate::state::{State, events};
+use crate::state::{Rule, State, events};
 
 /// How many differences are kept. Events before the oldest one get its difference.
 const ERAS_KEPT: usize = 16;
@@ -32,6 +32,9 @@ pub(crate) fn set(state: &mut State, op: &SetClock) -> Option<Vec<ClockEra>> {
         return None;
     }
     state.meta_mut().latest_date_us = access::latest_date_us(state);
+    if back_us.abs() >= MINUTE_US && state.follows(Rule::HistoryOutlastsSteps) {
+        state.meta_mut().clock_stepped_at_us = state.now();
+    }
     let before = state.meta().clock_eras.clone();
     let corrected = store_difference(state.meta_mut(), ahead_us, back_us);
     clock_steps::follow(state, back_us, corrected);
@@ -47,9 +50,15 @@ pub(crate) fn set(state: &mut State, op: &SetClock) -> Option<Vec<ClockEra>> {
 
 /// Returns the gap that the step corrects, if there is one.
 fn store_difference(meta: &mut MetaRecord, ahead_us: i64, back_us: i64) -> Option<LogGap> {
-    let fits = |gap: &mut LogGap| (0..=gap.until_us - gap.from_us).contains(&(back_us - MINUTE_US));
-    let corrected = meta.log_gap.take_if(fits);
+    // The step forward has used up an earlier difference first. Only the rest became the gap.
+    let corrected = meta.log_gap.take_if(|gap| {
+        let rest_us = back_us.min(ahead_us - gap.ahead_us);
+        (0..=gap.until_us - gap.from_us).contains(&(rest_us - MINUTE_US))
+    });
     let eras = &mut meta.clock_eras;
+    if let Some((gap, last)) = corrected.zip(eras.last_mut()) {
+        last.ahead_us = last.ahead_us.max(gap.ahead_us);
+    }
     let after_us = match corrected {
         Some(gap) => gap.from_us,
         None => eras.pop().map_or(0, |last| last.after_us),

@@ -17,6 +17,7 @@ mod count;
 mod open;
 mod read;
 mod records;
+mod shift;
 mod sweep;
 mod tally;
 mod tier;

@@ -10,9 +10,10 @@ use probity_proto::v1::*;
 use super::cell::{self, Cell};
 use super::coding::pairs;
 use super::open::read_zones;
+use super::shift::Shift;
 use super::tally::Tally;
 use super::tier::Tier;
-use super::uptime::{self, TimeCell, Times};
+use super::uptime::{self, Times};
 use crate::state::State;
 
 /// Everything that a history query needs from the state. It holds a copy of the newest buckets of
@@ -24,7 +25,7 @@ pub struct Selection {
     checks: BTreeSet<String>,
     open: Vec<OpenHistoryRecord>,
     segments: Vec<u64>,
-    now: i64,
+    shift: Shift,
 }
 
 /// A piece of the history of one check.
@@ -39,10 +40,33 @@ pub enum Piece<'a> {
 impl Selection {
     /// Finds the buckets of `checks` that begin within `time_us`.
     pub fn of(state: &State, tier: Tier, checks: BTreeSet<String>, time_us: Range<i64>) -> Self {
+        Selection::shifted(
+            state,
+            Shift { tier, eras: Vec::new(), now: state.now() },
+            checks,
+            time_us,
+        )
+    }
+
+    /// Like [`Selection::of`], without the gaps of corrected steps of the clocks. All times,
+    /// including `time_us`, are dates plus the present difference to calendar time.
+    pub fn by_date(
+        state: &State,
+        tier: Tier,
+        checks: BTreeSet<String>,
+        time_us: Range<i64>,
+    ) -> Self {
+        let eras = state.meta().clock_eras.clone();
+        Selection::shifted(state, Shift { tier, eras, now: state.now() }, checks, time_us)
+    }
+
+    fn shifted(state: &State, shift: Shift, checks: BTreeSet<String>, time_us: Range<i64>) -> Self {
+        let tier = shift.tier;
         let is_needed = |segment: &&HistorySegmentRecord| {
             let from_first = (Bound::Included(segment.first_check.as_str()), Bound::Unbounded);
-            segment.from_us < time_us.end
-                && segment.until_us > time_us.start
+            let segment_us = shift.segment_us(segment);
+            segment_us.start < time_us.end
+                && segment_us.end > time_us.start
                 && checks
                     .range::<str, _>(from_first)
                     .next()
@@ -51,7 +75,7 @@ impl Selection {
         let segments = state.history_segments.prefix(tier.key()).filter(is_needed);
         let segments = segments.map(|segment| segment.hash).collect();
         let open = checks.iter().filter_map(|c| state.open_history.get(c)).cloned().collect();
-        Selection { tier, time_us, checks, open, segments, now: state.now() }
+        Selection { tier, time_us, checks, open, segments, shift }
     }
 
     /// Reads the selected history. Returns the number of segments that could not be loaded.
@@ -98,7 +122,7 @@ impl Selection {
                 cells.extend(buckets.tallies().iter().map(Tally::to_cell));
                 self.visit_runs(zone.name, cells, |runs| visit(&record.check, runs));
             }
-            let times = uptime::read_open(record, self.tier, self.now);
+            let times = uptime::read_open(record, self.tier, self.shift.now);
             visit(&record.check, Piece::Times(&self.selected(times)));
         }
         missing
@@ -109,7 +133,13 @@ impl Selection {
     }
 
     fn visit_runs(&self, zone: &[u8], mut cells: Vec<Cell>, visit: impl FnOnce(Piece<'_>)) {
-        cells.retain(|cell| self.has_bucket(cell.index));
+        cells.retain_mut(|cell| {
+            if self.shift.is_in_gap(cell.index) {
+                cell.counts.missed = 0;
+            }
+            cell.index = self.shift.bucket(cell.index);
+            self.has_bucket(cell.index)
+        });
         if !cells.is_empty() {
             visit(Piece::Runs(&String::from_utf8_lossy(zone), &cells));
         }
@@ -118,13 +148,17 @@ impl Selection {
     /// Cuts off what lies outside the selected time.
     fn selected(&self, mut times: Times) -> Times {
         for cells in times.zones.values_mut().chain([&mut times.total]) {
-            cells.retain(|cell: &TimeCell| self.has_bucket(cell.index));
+            cells.retain_mut(|cell| {
+                cell.index = self.shift.bucket(cell.index);
+                self.has_bucket(cell.index)
+            });
         }
         times.zones.retain(|_, cells| !cells.is_empty());
         times.outages.retain_mut(|span| {
             let whole_ms = i128::from(span.until_ms) - i128::from(span.from_ms);
-            span.from_ms = span.from_ms.max(self.time_us.start / 1_000);
-            span.until_ms = span.until_ms.min(self.time_us.end / 1_000);
+            let by_ms = self.shift.distance_us(span.from_ms.saturating_mul(1_000)) / 1_000;
+            span.from_ms = span.from_ms.saturating_add(by_ms).max(self.time_us.start / 1_000);
+            span.until_ms = span.until_ms.saturating_add(by_ms).min(self.time_us.end / 1_000);
             let kept_ms = i128::from(span.until_ms.saturating_sub(span.from_ms));
             span.down_ms = (i128::from(span.down_ms) * kept_ms / whole_ms.max(1)) as i64;
             kept_ms > 0

@@ -20,7 +20,7 @@ use super::cell;
 use super::coding::put_field;
 use super::open::{GRACE_US, read_zones, write_zones};
 use super::tier::Tier;
-use super::uptime::{self, Future};
+use super::uptime::{self, Cutoff, Future};
 use crate::state::{State, log_gap};
 use crate::table::Record;
 
@@ -123,6 +123,7 @@ fn take_cells(
     segment: &mut HistorySegmentRecord,
 ) -> Option<Vec<u8>> {
     let now = state.now();
+    let cutoff = Cutoff::of(state);
     let record = state.open_history.get_mut(check)?;
     let (mut zones, mut taken) = (read_zones(&record.zones), Vec::new());
     for zone in &mut zones {
@@ -141,7 +142,7 @@ fn take_cells(
         Some(check) => Future::Runs { interval_us: check.interval_us },
         None => Future::Deleted,
     };
-    let times = uptime::take_settled(record, tier, future, now);
+    let times = uptime::take_settled(record, tier, future, now, cutoff);
     if let Some(oldest) = times.total.first() {
         segment.from_us = segment.from_us.min(oldest.index.saturating_mul(tier.width_us));
         segment.until_us = now;
@@ -160,7 +161,7 @@ fn remove_old_segments(state: &mut State, tier: Tier, sweep: &mut HistorySweepRe
         let time = state.calendar();
         let age_us =
             log_gap::aged_until_us(state) - time.ahead_us() - time.date_us(oldest.until_us);
-        let is_expired = age_us >= tier.kept_us;
+        let is_expired = age_us >= tier.kept_us && !log_gap::is_date_doubted(state);
         if !is_expired && sweep.disk_bytes <= tier.disk_bytes_max {
             return;
         }

@@ -38,6 +38,11 @@ impl Tier {
     /// All tiers, in the order of their ids.
     pub const ALL: [Tier; 2] = [Tier::MINUTES, Tier::HOURS];
 
+    /// The number of buckets that is nearest to a length of time.
+    pub fn buckets_in(self, length_us: i64) -> i64 {
+        length_us.saturating_add(self.width_us / 2).div_euclid(self.width_us)
+    }
+
     /// Returns the name of the tier, for use in table keys. It is the whole key in
     /// `history_sweeps`, and the key prefix in `history_segments`.
     pub(super) fn key(self) -> &'static str {

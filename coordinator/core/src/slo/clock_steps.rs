@@ -15,6 +15,7 @@ use crate::table::{Key, Record};
 /// The difference has grown by `back_us`. `corrected` is the gap in the log that this takes back.
 pub(crate) fn follow(state: &mut State, back_us: i64, corrected: Option<LogGap>) {
     let now = state.now();
+    let ahead_us = state.calendar().ahead_us();
     for key in state.ledgers.iter().map(Record::key).collect::<Vec<Key>>() {
         let has_slices = slices::slice_of(state, &key).is_some();
         ledger::update(state, &key, |ledger| {
@@ -22,7 +23,7 @@ pub(crate) fn follow(state: &mut State, back_us: i64, corrected: Option<LogGap>)
             if ledger.feed.is_some() && !has_slices {
                 move_points(ledger, back_us);
             } else if let Some(gap) = corrected {
-                move_runs(ledger, gap, back_us);
+                move_runs(ledger, gap, back_us.min(ahead_us - gap.ahead_us));
             }
             move_periods(ledger, now, back_us);
             ledger.judge_at_us = ledger.judge_at_us.min(now);

@@ -136,7 +136,9 @@ fn month_of(at_us: i64) -> Range<i64> {
 pub(crate) fn advance(state: &mut State, key: &str) {
     let now = state.now();
     let ahead_us = state.calendar().ahead_us();
-    close(state, key, log_gap::aged_until_us(state) - SETTLE_US);
+    if !log_gap::is_date_doubted(state) {
+        close(state, key, log_gap::aged_until_us(state) - SETTLE_US);
+    }
     let Some(ledger) = state.ledgers.get(key) else { return };
     if ledger.calendar.is_none() && ledger.periods.last().is_none_or(|last| last.end_us <= now) {
         let spec = find(state, &ledger.namespace, &ledger.slo).map(|(_, spec)| spec.clone());

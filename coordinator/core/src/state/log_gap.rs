@@ -4,10 +4,10 @@
 //! second clock to ask. So whatever the gap would push out of its retention stays for a day, in
 //! which a person can correct the clock.
 
-use probity_proto::times::{DAY_US, MINUTE_US};
+use probity_proto::times::{DAY_US, HOUR_US, MINUTE_US};
 use probity_proto::v1::LogGap;
 
-use super::State;
+use super::{Rule, State};
 
 /// Notes the time since the previous command, which was applied at `before`.
 pub(crate) fn note(state: &mut State, before: i64) {
@@ -16,8 +16,27 @@ pub(crate) fn note(state: &mut State, before: i64) {
         return;
     }
     if doubted(state).is_none_or(|known| known.until_us - known.from_us < length_us) {
-        state.meta_mut().log_gap = Some(LogGap { from_us: before, until_us: state.now() });
+        let ahead_us = plausible_ahead_us(state);
+        state.meta_mut().log_gap =
+            Some(LogGap { from_us: before, until_us: state.now(), ahead_us });
     }
+}
+
+/// The present difference to calendar time. A large one that no corrected step explains counts as
+/// 0: it comes from a clock that is behind, as with a dead battery.
+fn plausible_ahead_us(state: &State) -> i64 {
+    if !state.follows(Rule::HistoryOutlastsSteps) {
+        return 0;
+    }
+    let era = state.meta().clock_eras.last();
+    era.filter(|era| era.after_us != 0 || era.ahead_us < DAY_US).map_or(0, |era| era.ahead_us)
+}
+
+/// Whether the calendar has stepped within the last hour. Such a step need not leave a gap. The
+/// doubt cannot last a day, because ledgers keep only two spare hours for closing a period.
+pub(crate) fn is_date_doubted(state: &State) -> bool {
+    let stepped_at_us = state.meta().clock_stepped_at_us;
+    stepped_at_us != 0 && state.now() - stepped_at_us < HOUR_US
 }
 
 /// The longest gap of the last day.

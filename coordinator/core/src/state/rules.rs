@@ -104,6 +104,8 @@ rules! {
     /// Records get fields that no decision reads. After a rollback, the last release would hash
     /// them when it loads a record, and drop them when it saves one, so its repairs never end.
     AddedFields = 6;
+    /// A wrong step of the clocks drops no uptime, and closes no period of an SLO.
+    HistoryOutlastsSteps = 6;
     /// A game day whose load crashes cannot pass.
     LoadMustLast = 6;
     /// The checks after the last fault also run after an abort, or are listed as unknown.

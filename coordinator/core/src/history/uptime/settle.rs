@@ -11,6 +11,7 @@ use super::times::{DownSpan, TimeCell, Times};
 use crate::history::coding::{put_field, take_field};
 use crate::history::open::ZONES_MAX;
 use crate::history::tier::Tier;
+use crate::state::{Rule, State};
 
 /// For this long and two intervals, another prober can add its results, or turn out to be sick.
 const OPEN_US: i64 = 15 * MINUTE_US;
@@ -25,12 +26,32 @@ pub(crate) enum Future {
     Deleted,
 }
 
+/// Where the time that a tier counts is cut off. This limits the work after a long pause.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Cutoff {
+    /// In each period without a change, so the results before a gap in the log still count.
+    EachPeriod,
+    /// Once for the whole timeline, up to command version 5.
+    Timeline,
+}
+
+impl Cutoff {
+    pub(crate) fn of(state: &State) -> Cutoff {
+        if state.follows(Rule::HistoryOutlastsSteps) {
+            Cutoff::EachPeriod
+        } else {
+            Cutoff::Timeline
+        }
+    }
+}
+
 /// Settles what is old enough, and takes the times of one tier out of the record.
 pub(crate) fn take_settled(
     record: &mut OpenHistoryRecord,
     tier: Tier,
     future: Future,
     now: i64,
+    cutoff: Cutoff,
 ) -> Times {
     match future {
         Future::Runs { interval_us } => {
@@ -38,10 +59,10 @@ pub(crate) fn take_settled(
             let stretches = Timeline::read(&record.timeline).stretches;
             let newest_us = stretches.iter().map(|s| s.last_us).max().unwrap_or(0).min(now);
             let open_us = OPEN_US.saturating_add_unsigned(interval_us.saturating_mul(2));
-            settle(record, newest_us.saturating_sub(open_us) / HOUR_US * HOUR_US);
+            settle(record, newest_us.saturating_sub(open_us) / HOUR_US * HOUR_US, cutoff);
         }
         Future::Deleted => {
-            settle(record, now);
+            settle(record, now, cutoff);
             record.timeline = Vec::new();
         }
     }
@@ -54,19 +75,19 @@ pub(crate) fn take_settled(
 /// The times of a record until `now`, with those that are not settled yet.
 pub(crate) fn read_open(record: &OpenHistoryRecord, tier: Tier, now: i64) -> Times {
     let mut times = std::mem::take(&mut read_tiers(&record.times)[tier.id as usize]);
-    count(&mut times, tier, &Timeline::read(&record.timeline), now);
+    count(&mut times, tier, &Timeline::read(&record.timeline), now, Cutoff::EachPeriod);
     times
 }
 
 /// Moves the time before `until_us` from the timeline into the times.
-pub(super) fn settle(record: &mut OpenHistoryRecord, until_us: i64) {
+pub(super) fn settle(record: &mut OpenHistoryRecord, until_us: i64, cutoff: Cutoff) {
     let mut timeline = Timeline::read(&record.timeline);
     if timeline.stretches.is_empty() || until_us <= timeline.settled_us {
         return;
     }
     let mut tiers = read_tiers(&record.times);
     for (tier, times) in Tier::ALL.into_iter().zip(&mut tiers) {
-        count(times, tier, &timeline, until_us);
+        count(times, tier, &timeline, until_us, cutoff);
     }
     timeline.settled_us = until_us;
     record.times = write_tiers(&tiers);
@@ -87,8 +108,11 @@ fn write_tiers(tiers: &[Times; 2]) -> Vec<u8> {
 }
 
 /// Counts each period in which no result changes.
-fn count(times: &mut Times, tier: Tier, timeline: &Timeline<'_>, until_us: i64) {
-    let from_us = timeline.settled_us.max(until_us - tier.kept_us);
+fn count(times: &mut Times, tier: Tier, timeline: &Timeline<'_>, until_us: i64, cutoff: Cutoff) {
+    let from_us = match cutoff {
+        Cutoff::EachPeriod => timeline.settled_us,
+        Cutoff::Timeline => timeline.settled_us.max(until_us - tier.kept_us),
+    };
     let stretches = timeline.aligned();
     let edges = stretches.iter().flat_map(|stretch| [stretch.from_us, stretch.until_us]);
     let mut edges: Vec<i64> = edges.map(|at_us| at_us.max(from_us).min(until_us)).collect();
@@ -96,7 +120,8 @@ fn count(times: &mut Times, tier: Tier, timeline: &Timeline<'_>, until_us: i64) 
     edges.dedup();
     for pair in edges.windows(2) {
         let standing = stretches.iter().filter(|s| (s.from_us..s.until_us).contains(&pair[0]));
-        count_period(times, tier, standing, pair[0] / 1_000..pair[1] / 1_000);
+        let start_us = pair[0].max(pair[1] - tier.kept_us);
+        count_period(times, tier, standing, start_us / 1_000..pair[1] / 1_000);
     }
 }
 
