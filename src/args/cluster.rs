@@ -99,7 +99,7 @@ pub(crate) enum ClusterCommand {
         /// Write a new file into the directory, and then remove all but the newest COUNT of them
         #[arg(long, value_name = "COUNT")]
         keep: Option<NonZeroUsize>,
-        /// Leave out the history files, which hold the charts of the last 90 days
+        /// Leave out the history files, which hold the charts and the uptime
         #[arg(long)]
         no_history: bool,
     },

@@ -5,7 +5,7 @@ use clap::Args;
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:\n  probity uptime\n  probity uptime -A --month 2026-11 -o csv")]
 pub(crate) struct UptimeArgs {
-    /// The month; the history reaches back 90 days [default: last month]
+    /// The month; the history reaches back 800 days [default: last month]
     #[arg(long, value_name = "YYYY-MM", value_parser = probity_api::parse_month)]
     pub(crate) month: Option<jiff::civil::Date>,
     /// Time zone in which the month begins and ends

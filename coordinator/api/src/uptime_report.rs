@@ -7,7 +7,7 @@ use jiff::tz::TimeZone;
 use jiff::{Timestamp, ToSpan};
 use probity_api::{Answer, History, Metadata, ProbeUptime, UptimeReport};
 use probity_coordinator_node::{Live, ProposeError, dates};
-use probity_core::history::Tier;
+use probity_core::history::{Tier, pruned_until_us};
 use probity_core::{Record, State, checks, resource_key};
 use probity_proto::ResourceKind;
 use probity_proto::times::HOUR_US;
@@ -41,6 +41,8 @@ pub struct UptimeQuery {
 #[derive(Default)]
 struct Chosen {
     batches: Vec<Vec<HistoryOf>>,
+    /// For each probe, the time whose history has been pruned.
+    pruned_us: Vec<Range<i64>>,
     /// The most checks that a probe of the last batch has.
     widest: usize,
     checks: usize,
@@ -57,6 +59,11 @@ impl Chosen {
         let checks =
             checks::records_of_probe(state, namespace, name).take(CHECKS_MAX).count().max(1);
         let of = HistoryOf { namespace: namespace.clone(), probe: name.clone(), target: None };
+        let time = state.calendar();
+        let [from_us, until_us] =
+            [probe.created_at_us, pruned_until_us(state, Tier::HOURS).unwrap_or(0)]
+                .map(|at_us| time.date_us(at_us) + time.ahead_us());
+        self.pruned_us.push(from_us..until_us);
         self.checks += checks;
         self.widest = self.widest.max(checks);
         // The probes of a batch get equal shares of the limit for checks.
@@ -94,6 +101,9 @@ pub(crate) async fn read(
         };
         let items = batch.into_iter().zip(found).map(|(of, history)| item(of, history, length_us));
         report.items.extend(items);
+    }
+    for (probe, pruned_us) in report.items.iter_mut().zip(chosen.pruned_us) {
+        probe.is_pruned = pruned_us.start.max(hours_us.start) < pruned_us.end.min(hours_us.end);
     }
     if chosen.has_more {
         let last = report.items.last().map(|probe| &probe.metadata);
@@ -163,11 +173,13 @@ fn item(of: HistoryOf, history: History, length_us: i64) -> ProbeUptime {
         outages,
         targets_left_out,
         lacks_files: missing_files > 0,
+        is_pruned: false,
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use probity_proto::v1::{HistorySegmentRecord, HistoryTier};
     use probity_rpc::access::{Caller, Credential, Grant};
 
     use super::*;
@@ -194,6 +206,46 @@ mod tests {
         }
     }
 
+    fn shop_viewer() -> Scope {
+        Scope::of(&Caller {
+            name: "me".to_owned(),
+            grants: vec![Grant::parse("viewer:shop").expect("a grant")],
+            credential: Credential::Absent,
+            origin: String::new(),
+        })
+    }
+
+    #[test]
+    fn pruned_month_says_so() {
+        let mut state = State::new();
+        state.meta_mut().time_us = us("2028-06-15T00:00Z");
+        state.resources.put(Resource {
+            kind: ResourceKind::Probe.name().to_owned(),
+            namespace: "shop".to_owned(),
+            name: "web".to_owned(),
+            created_at_us: us("2026-02-10T00:00Z"),
+            ..Resource::default()
+        });
+        state.history_segments.put(HistorySegmentRecord {
+            tier: HistoryTier::Hours.into(),
+            number: 55,
+            until_us: us("2026-04-07T00:00Z"),
+            ..HistorySegmentRecord::default()
+        });
+        let node = FixedState::of(state);
+        for (month, summary) in [
+            ("2026-01", "No probe has results in 2026-01."),
+            ("2026-03", "The history of 2026-03 has been pruned, because of its age or size."),
+            ("2026-05", "No probe has results in 2026-05."),
+        ] {
+            let page = node.read(&format!("/api/v1/uptime?month={month}"), &shop_viewer());
+
+            let report: UptimeReport =
+                serde_json::from_value(page.expect("a page")).expect("a report");
+            assert_eq!(report.summary(), summary);
+        }
+    }
+
     #[test]
     fn pages_have_each_visible_probe_once() {
         let mut state = State::new();
@@ -206,12 +258,7 @@ mod tests {
             });
         }
         let node = FixedState::of(state);
-        let scope = Scope::of(&Caller {
-            name: "me".to_owned(),
-            grants: vec![Grant::parse("viewer:shop").expect("a grant")],
-            credential: Credential::Absent,
-            origin: String::new(),
-        });
+        let scope = shop_viewer();
         let read = |query: &str| node.read(&format!("/api/v1/uptime?{query}"), &scope);
 
         let first = read("").expect("a page");

@@ -66,7 +66,7 @@ fn pause_makes_no_buckets_beyond_those_that_are_kept() {
 #[test]
 fn step_forward_deletes_nothing_for_a_day_and_the_month_keeps_its_counts() {
     let mut world = after_an_outage(COMMAND_VERSION);
-    step_forward(&mut world, YEAR);
+    step_forward(&mut world, 3 * YEAR);
     world.pass(DAY - HOUR);
     assert_eq!(stored_bad(&world), 30);
     assert!(has_early_history(&world));

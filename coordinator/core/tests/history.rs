@@ -166,14 +166,21 @@ fn each_tier_is_forgotten_after_its_time() {
     world.report(WEB, "p0", Reason::Good);
     world.report(WEB, "p1", Reason::Good);
     world.delete("Probe", "web");
-    for (hours, expected) in
-        [(2, [true, true]), (45, [true, true]), (4, [false, true]), (92 * 24, [false, false])]
-    {
+    for (hours, expected) in [
+        (2, [true, true]),
+        (45, [true, true]),
+        (4, [false, true]),
+        (762 * 24, [false, true]),
+        (42 * 24, [false, false]),
+    ] {
         // A long gap in the log would delete nothing for a day.
-        (0..2 * hours).for_each(|_| world.pass(HOUR / 2));
+        let step_us = if hours < 48 { HOUR / 2 } else { 6 * HOUR };
+        (0..hours * HOUR / step_us).for_each(|_| world.pass(step_us));
         store(&mut world.state, &mut files);
         let kept = Tier::ALL.map(|tier| !cells(&world, &files, tier, "a").is_empty());
         assert_eq!(kept, expected, "after {hours} more hours");
+        let pruned = Tier::ALL.map(|tier| history::pruned_until_us(&world.state, tier).is_some());
+        assert_eq!(pruned, expected.map(|is_kept| !is_kept), "after {hours} more hours");
     }
     assert!(world.state.open_history.is_empty());
 }
@@ -223,7 +230,7 @@ fn ten_thousand_checks_fit_into_the_limits() {
     let segments = &world.state.history_segments;
     let (mut disk, mut count) = (0, 0);
     for (tier, sweep) in Tier::ALL.into_iter().zip(world.state.history_sweeps.iter().rev()) {
-        let days = (tier.kept_us / (24 * HOUR)) as u64;
+        let days = (tier.span_us_max / (24 * HOUR)) as u64;
         let bytes = sweep.disk_bytes * days * 10_000 / checks;
         assert!((1..tier.disk_bytes_max).contains(&bytes), "{bytes} bytes in {tier:?}");
         disk += bytes;

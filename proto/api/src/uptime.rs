@@ -97,6 +97,9 @@ pub struct ProbeUptime {
     pub targets_left_out: usize,
     /// Whether this coordinator lacks files that may hold a part of this history.
     pub lacks_files: bool,
+    /// Whether the history of the month, or of its start, was removed because of its age or size.
+    #[serde(default)]
+    pub is_pruned: bool,
 }
 
 impl ProbeUptime {
@@ -108,7 +111,9 @@ impl ProbeUptime {
     /// Says what the numbers lack. Can be empty.
     pub fn remarks(&self) -> String {
         let mut all = Vec::new();
-        if self.uptime.is_none() {
+        if self.is_pruned {
+            all.push(if self.uptime.is_none() { "pruned" } else { "partly pruned" }.to_owned());
+        } else if self.uptime.is_none() {
             all.push("no results".to_owned());
         } else if self.covered < 0.01 {
             all.push("watched for under 1% of the time".to_owned());
@@ -132,10 +137,18 @@ impl UptimeReport {
     /// Answers in one sentence how many probes had an outage.
     pub fn summary(&self) -> String {
         let so_far = if self.is_open { " so far" } else { "" };
-        let when = format!("in {}{so_far}", self.month);
+        let is_pruned = self.items.iter().any(|probe| probe.is_pruned);
+        let caveat = if is_pruned { ", but the start of that month has been pruned" } else { "" };
+        let when = format!("in {}{so_far}{caveat}", self.month);
         let watched = self.items.iter().filter(|probe| probe.uptime.is_some()).count();
         let failed = self.items.iter().filter(|probe| probe.outage_count > 0).count();
         match (failed, watched) {
+            (_, 0) if is_pruned => {
+                format!(
+                    "The history of {} has been pruned, because of its age or size.",
+                    self.month
+                )
+            }
             (_, 0) => format!("No probe has results {when}."),
             (0, _) => format!("No probe had an outage {when}."),
             (_, 1) => format!("1 probe had an outage {when}."),

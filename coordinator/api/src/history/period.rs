@@ -37,9 +37,10 @@ impl Period {
 
     pub(super) fn steps(self, now_us: i64) -> Steps {
         let (fine, coarse) = (Tier::MINUTES, Tier::HOURS);
-        let length_us = self.length_us.clamp(1, coarse.kept_us);
+        let length_us = self.length_us.clamp(1, coarse.span_us_max);
         let until_us = self.until_us.unwrap_or(now_us).min(now_us).max(0);
-        let wanted_us = self.step_us.unwrap_or(length_us / STEPS_USUAL).clamp(1, coarse.kept_us);
+        let wanted_us =
+            self.step_us.unwrap_or(length_us / STEPS_USUAL).clamp(1, coarse.span_us_max);
         let is_fine = wanted_us < coarse.width_us && until_us - length_us >= now_us - fine.kept_us;
         let tier = if is_fine { fine } else { coarse };
         let step_us = parts_of(wanted_us, tier.width_us) * tier.width_us;

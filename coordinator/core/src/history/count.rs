@@ -95,7 +95,7 @@ fn add(
     let schedule = assign::schedule(a);
     for (tier, buckets) in Tier::ALL.into_iter().zip(&mut zone.tiers) {
         let mut tallies = buckets.tallies();
-        let first_kept = schedule.first_at_or_after(now - tier.kept_us);
+        let first_kept = schedule.first_at_or_after(now - tier.span_us_max);
         for (slots, counts) in parts {
             spread(&mut tallies, tier, schedule, slots.start.max(first_kept)..slots.end, *counts);
         }

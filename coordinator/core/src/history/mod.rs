@@ -1,6 +1,6 @@
 //! The history of each check: outcome counts, latency, and the time spent in phases such as
 //! connecting. Each zone of probers is counted separately. Buckets of 5 minutes are kept for 2
-//! days. Buckets of an hour are kept for 90 days. Beside the counts stands the uptime (`uptime/`).
+//! days. Buckets of an hour are kept for 800 days. Beside the counts stands the uptime (`uptime/`).
 //!
 //! The history of 10,000 checks takes hundreds of megabytes, so most of it lives in files. The
 //! state holds only the newest buckets (`open.rs`). A periodic sweep moves them into *segments*,
@@ -27,7 +27,7 @@ pub use cell::{Cell, Counts, PHASES};
 pub(crate) use count::{on_slots, recount_as_missed};
 pub use read::{Piece, Selection};
 pub(crate) use sweep::advance;
-pub use sweep::{hash_segment, take_sealed};
+pub use sweep::{hash_segment, pruned_until_us, take_sealed};
 pub use tier::Tier;
 pub use uptime::{DownSpan, TimeCell, Times, on_extra_run};
 

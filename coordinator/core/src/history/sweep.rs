@@ -21,7 +21,7 @@ use super::coding::put_field;
 use super::open::{GRACE_US, read_zones, write_zones};
 use super::tier::Tier;
 use super::uptime::{self, Cutoff, Future};
-use crate::state::{State, log_gap};
+use crate::state::{Rule, State, log_gap};
 use crate::table::Record;
 
 /// A segment is complete once it reaches this size.
@@ -51,6 +51,16 @@ pub fn hash_segment(data: &[u8]) -> u64 {
 /// must save these segments before it saves the state, because the state refers to them.
 pub fn take_sealed(state: &mut State) -> Vec<SegmentData> {
     std::mem::take(&mut state.sealed)
+}
+
+/// The log time before which buckets of a tier may have been removed. `None` if none has been.
+pub fn pruned_until_us(state: &State, tier: Tier) -> Option<i64> {
+    // Segments are numbered from 0, and removed in order. Other segments of the oldest sweep can be
+    // gone, so its end counts.
+    match state.history_segments.prefix(tier.key()).next() {
+        Some(oldest) => (oldest.number > 0).then_some(oldest.until_us),
+        None => (state.history_sweeps.get(tier.key())?.next_number > 0).then_some(state.now()),
+    }
 }
 
 /// Moves the next batch of finished history buckets from the state into a segment, and removes old
@@ -155,13 +165,15 @@ fn take_cells(
 }
 
 fn remove_old_segments(state: &mut State, tier: Tier, sweep: &mut HistorySweepRecord) {
+    let kept_us =
+        if state.follows(Rule::HistoryForYears) { tier.kept_us } else { tier.span_us_max };
     loop {
         let Some(oldest) = state.history_segments.prefix(tier.key()).next() else { return };
         // A corrected step of the clocks has not made the segment older.
         let time = state.calendar();
         let age_us =
             log_gap::aged_until_us(state) - time.ahead_us() - time.date_us(oldest.until_us);
-        let is_expired = age_us >= tier.kept_us && !log_gap::is_date_doubted(state);
+        let is_expired = age_us >= kept_us && !log_gap::is_date_doubted(state);
         if !is_expired && sweep.disk_bytes <= tier.disk_bytes_max {
             return;
         }

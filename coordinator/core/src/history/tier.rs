@@ -12,6 +12,8 @@ pub struct Tier {
     pub width_us: i64,
     /// How long a bucket is kept.
     pub kept_us: i64,
+    /// The longest time that one report counts, or one query reads.
+    pub span_us_max: i64,
     /// The disk space limit for the segments of this tier. The oldest segments are removed first.
     pub disk_bytes_max: u64,
     /// How often closed buckets move into segments.
@@ -24,14 +26,16 @@ impl Tier {
         id: HistoryTier::Minutes,
         width_us: 5 * MINUTE_US,
         kept_us: 2 * DAY_US,
+        span_us_max: 2 * DAY_US,
         disk_bytes_max: 250 << 20,
         sweep_us: HOUR_US,
     };
-    /// Buckets of an hour, kept for 90 days.
+    /// Buckets of an hour, kept for 800 days: the same month of two years ago is still whole.
     pub const HOURS: Tier = Tier {
         id: HistoryTier::Hours,
         width_us: HOUR_US,
-        kept_us: 90 * DAY_US,
+        kept_us: 800 * DAY_US,
+        span_us_max: 90 * DAY_US,
         disk_bytes_max: 750 << 20,
         sweep_us: DAY_US,
     };

@@ -106,6 +106,8 @@ rules! {
     AddedFields = 6;
     /// A wrong step of the clocks drops no uptime, and closes no period of an SLO.
     HistoryOutlastsSteps = 6;
+    /// The hourly history is kept for over two years instead of 90 days.
+    HistoryForYears = 6;
     /// A game day whose load crashes cannot pass.
     LoadMustLast = 6;
     /// The checks after the last fault also run after an abort, or are listed as unknown.

@@ -11,6 +11,7 @@ use super::places::*;
 use crate::common::*;
 
 const DAYS: usize = 400;
+const HISTORY_SEGMENTS: u32 = 121;
 const INTERVAL_US: i64 = HOUR / 2;
 /// The number, the name and the limit of each table that these days fill. See `limits.md`.
 const FILLED: [(u32, &str, usize); 6] = [
@@ -122,7 +123,8 @@ fn each_table_stops_growing() {
             growing.push(table);
         }
     }
-    assert_eq!(growing, [0; 0]);
+    // The hourly history is kept for 800 days. `history.rs` tests its limits of age and size.
+    assert_eq!(growing, [HISTORY_SEGMENTS]);
     for (table, name, limit) in FILLED {
         let (rows, _) = most(&days, table);
         assert!((limit..=limit + 40).contains(&rows), "{rows} {name}");

@@ -91,9 +91,9 @@ fn plan(state: &State, namespace: &str, name: &str) -> Option<Plan> {
         return Some(Plan::Done(found));
     }
     let start_us = start_us.max(ledger.created_at_us);
-    let kept_us = state.now() - Tier::HOURS.kept_us + HOUR_US;
-    if start_us < kept_us {
-        found.not_compared.push("the history keeps only the newest 90 days".to_owned());
+    let oldest_us = state.now() - Tier::HOURS.span_us_max + HOUR_US;
+    if start_us < oldest_us {
+        found.not_compared.push("the hours before the latest 90 days".to_owned());
     }
     // The correction of a wrong step moves the ledger's earlier hours, but not the history.
     let era = state.meta().clock_eras.last().filter(|era| era.after_us != 0);
@@ -101,7 +101,7 @@ fn plan(state: &State, namespace: &str, name: &str) -> Option<Plan> {
     if start_us < moved_us {
         found.not_compared.push("the hours before a corrected step of the clocks".to_owned());
     }
-    let from_us = start_us.max(kept_us).max(moved_us) / HOUR_US * HOUR_US;
+    let from_us = start_us.max(oldest_us).max(moved_us) / HOUR_US * HOUR_US;
     let key = resource_key(ResourceKind::Probe.name(), namespace, &spec.probe);
     let probe_us = state.resources.get(&key).map_or(0, |probe| probe.created_at_us);
     let is_untouched = [probe_us, resource.updated_at_us] == [ledger.created_at_us; 2];

@@ -111,7 +111,7 @@ fn write_tiers(tiers: &[Times; 2]) -> Vec<u8> {
 fn count(times: &mut Times, tier: Tier, timeline: &Timeline<'_>, until_us: i64, cutoff: Cutoff) {
     let from_us = match cutoff {
         Cutoff::EachPeriod => timeline.settled_us,
-        Cutoff::Timeline => timeline.settled_us.max(until_us - tier.kept_us),
+        Cutoff::Timeline => timeline.settled_us.max(until_us - tier.span_us_max),
     };
     let stretches = timeline.aligned();
     let edges = stretches.iter().flat_map(|stretch| [stretch.from_us, stretch.until_us]);
@@ -120,7 +120,7 @@ fn count(times: &mut Times, tier: Tier, timeline: &Timeline<'_>, until_us: i64, 
     edges.dedup();
     for pair in edges.windows(2) {
         let standing = stretches.iter().filter(|s| (s.from_us..s.until_us).contains(&pair[0]));
-        let start_us = pair[0].max(pair[1] - tier.kept_us);
+        let start_us = pair[0].max(pair[1] - tier.span_us_max);
         count_period(times, tier, standing, start_us / 1_000..pair[1] / 1_000);
     }
 }
