@@ -6,6 +6,7 @@ use std::time::Duration;
 pub(crate) mod find;
 pub(crate) mod form;
 pub(crate) mod own_clock;
+pub(crate) mod own_disk;
 pub(crate) mod own_files;
 pub(crate) mod records;
 pub(crate) mod service;

@@ -5,7 +5,7 @@ use tokio::sync::watch;
 
 use super::Member;
 use crate::config::CoordinatorConfig;
-use crate::members::own_files;
+use crate::members::{own_disk, own_files};
 use crate::notify::notifier::Notifier;
 use crate::notify::{changed_secrets, heartbeat, late_sends, no_quorum, urgent};
 
@@ -18,6 +18,7 @@ impl Member {
         if config.auto_init {
             self.node.warnings().keep_until_set(WarningKind::FilesRefused);
         }
+        self.node.warnings().keep_until_set(WarningKind::DiskSpaceLow);
         let node = || self.node.clone();
         let (found, urgent) = watch::channel(Default::default());
         for switch in config.heartbeats.clone() {
@@ -38,6 +39,7 @@ impl Member {
         self.spawn_until_stop(notifier.clone().watch_fitness(node()));
         self.spawn_until_stop(changed_secrets::watch(node(), notifier.endpoints.clone()));
         self.spawn_until_stop(late_sends::run(node(), config.tls.clone()));
+        self.spawn_until_stop(own_disk::watch(node(), config.data_dir.clone()));
         self.spawn_until_stop(own_files::watch(node(), config.data_dir.clone()));
     }
 

@@ -35,3 +35,23 @@ fn up_pages_about_its_full_disk_before_it_stops() {
     wait_for("the page", || is_told().then_some(()));
     assert!(up.path("data/coordinator/no-quorum").exists(), "{}", server.log());
 }
+
+#[test]
+fn low_disk_space_is_a_ticket_until_space_is_freed() {
+    let up = Up::new();
+    let Some(_disk) = SmallDisk::mount(&up.path("data"), "128m") else { return };
+    let _server = up.start(&[]);
+    let client = up.admin();
+    let disk = nix::sys::statvfs::statvfs(&up.path("data")).expect("a file system");
+    let free_bytes = disk.blocks_available() as usize * disk.fragment_size() as usize;
+    let warns = |status: &serde_json::Value| status["degraded"].to_string().contains("almost full");
+
+    up.write("data/ballast", &"x".repeat(free_bytes - (10 << 20)));
+    client.wait_json("the warning", &["status"], warns);
+    client.wait_json("the ticket", &["alert", "list"], |all| {
+        all.to_string().contains("disk-space-low")
+    });
+
+    up.write("data/ballast", "");
+    client.wait_json("the end of the warning", &["status"], |status| !warns(status));
+}

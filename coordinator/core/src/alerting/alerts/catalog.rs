@@ -139,8 +139,7 @@ impl<'a> BuiltInAlert<'a> {
 
 /// All kinds of warnings that this build raises.
 pub fn warning_kinds() -> impl Iterator<Item = WarningKind> {
-    // The numbers have gaps.
-    (1..1_000).filter_map(|number| WarningKind::try_from(number).ok())
+    (1..).map_while(|number| WarningKind::try_from(number).ok())
 }
 
 /// Returns the rule and the alert name of a member's warning.
@@ -155,6 +154,7 @@ pub fn names_of_warning(kind: WarningKind) -> (&'static str, &'static str) {
         WarningKind::HeartbeatFails => ("heartbeat-fails", "ProbityHeartbeatFails"),
         WarningKind::FilesRefused => ("files-refused", "ProbityFilesRefused"),
         WarningKind::ClocksDiffer => ("clocks-differ", "ProbityClocksDiffer"),
+        WarningKind::DiskSpaceLow => ("disk-space-low", "ProbityDiskSpaceLow"),
         WarningKind::StateLost => ("state-lost", "ProbityStateLost"),
         WarningKind::StoreDeleted => ("store-deleted", "ProbityStoreDeleted"),
     }

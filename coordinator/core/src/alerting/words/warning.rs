@@ -34,6 +34,9 @@ pub fn problem(member: &str, warning: &MemberWarning, zone: LocalTime<'_>) -> St
         WarningKind::ClocksDiffer => {
             format!("the clock of member {member} differs from the others: {detail}")
         }
+        WarningKind::DiskSpaceLow => {
+            format!("the disk of member {member} is almost full; a full disk stops the member")
+        }
         WarningKind::StateLost => "all coordinators have lost their volumes: history, budgets, \
              silences, revocations, and resources that are not objects of Kubernetes are gone"
             .to_owned(),
@@ -80,6 +83,9 @@ pub fn advice(member: &str, warning: &MemberWarning) -> String {
             "correct the files, and `up` applies them; its log lists all problems".to_owned()
         }
         WarningKind::ClocksDiffer => "run NTP on the host of each member".to_owned(),
+        WarningKind::DiskSpaceLow => {
+            format!("free space on the file system of {dir}, or enlarge it")
+        }
         WarningKind::StateLost => {
             format!("restore a backup, or accept the loss with `{}`", warning.detail)
         }
