@@ -33,7 +33,8 @@ fn up_pages_about_its_full_disk_before_it_stops() {
         std::thread::sleep(std::time::Duration::from_millis(200));
     }
     wait_for("the page", || is_told().then_some(()));
-    assert!(up.path("data/coordinator/no-quorum").exists(), "{}", server.log());
+    let stored = std::fs::read(up.path("data/coordinator/no-quorum")).expect("the stored page");
+    assert!(String::from_utf8_lossy(&stored).contains("pager"), "{}", server.log());
 }
 
 #[test]
