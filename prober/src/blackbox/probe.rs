@@ -61,7 +61,7 @@ async fn add_lookup(
         (NetOptions::default(), Instant::now() + Duration::from_micros(timeout_us));
     let mut phases = Phases::start();
     phases.begin("resolve");
-    let lookup = context.resolvers.lookup(host, family, &net, context.tls.roots(), deadline);
+    let lookup = context.resolvers.lookup(host, family, &net, deadline);
     if let Ok(Ok(found)) = timeout_at(deadline, lookup).await
         && let Some(preferred) = found.iter().min_by_key(|address| address.is_ipv4() != ip.v4)
     {

@@ -90,10 +90,9 @@ impl Attempt<'_> {
             }
             _ => Family::Any,
         };
-        let roots = self.context.tls.roots();
         let resolvers = &self.context.resolvers;
         self.needs.last = need_of_lookup(host, self.net);
-        let mut found = resolvers.lookup(host, wanted, self.net, roots, self.deadline).await?;
+        let mut found = resolvers.lookup(host, wanted, self.net, self.deadline).await?;
         self.needs.has_resolved |= self.needs.last == Need::HostResolver;
         let first = found.first().map(SocketAddr::ip);
         found.retain(|address| self.context.policy.allows(address.ip()));
@@ -112,8 +111,7 @@ impl Attempt<'_> {
         detour: Detour,
     ) -> Result<Vec<SocketAddr>, Failure> {
         if let Some(net) = detour.resolver() {
-            let ProbeContext { resolvers, tls, .. } = self.context;
-            resolvers.lookup(host, Family::Any, &net, tls.roots(), self.deadline).await?;
+            self.context.resolvers.lookup(host, Family::Any, &net, self.deadline).await?;
             return Err(Failure::new(Reason::Unsupported, format!("{host} resolves without DNS")));
         }
         Ok(vec![LOOPBACK])

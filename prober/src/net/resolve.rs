@@ -11,6 +11,7 @@ use std::sync::Arc;
 use probity_dns::{Error, Family, Host, Resolver};
 use probity_proto::reason::Class;
 use probity_proto::v1::{NetOptions, Reason, ResolverServer, ResolverTransport};
+use probity_server::host_roots;
 use tokio::time::Instant;
 
 use crate::cache::Cache;
@@ -39,7 +40,6 @@ impl Resolvers {
         host: &str,
         family: Family,
         options: &NetOptions,
-        roots: &rustls::RootCertStore,
         deadline: Instant,
     ) -> Result<Vec<SocketAddr>, Failure> {
         let failed = |error: Error| Failure::new(reason(&error), format!("{host}: {error}"));
@@ -50,7 +50,7 @@ impl Resolvers {
                 // As in curl, this name has both families, whatever the hosts file says.
                 None if name == "localhost" => (probity_dns::LOOPBACK.to_vec(), None),
                 None => {
-                    let named = self.named(options, roots)?;
+                    let named = self.named(options)?;
                     let of_host = Resolver::OF_HOST;
                     let resolver = named.as_deref().unwrap_or(&of_host);
                     let time = deadline.saturating_duration_since(Instant::now());
@@ -70,16 +70,12 @@ impl Resolvers {
     }
 
     /// The resolver of a probe that names its own servers.
-    fn named(
-        &self,
-        options: &NetOptions,
-        roots: &rustls::RootCertStore,
-    ) -> Result<Option<Arc<Resolver>>, Failure> {
+    fn named(&self, options: &NetOptions) -> Result<Option<Arc<Resolver>>, Failure> {
         if options.resolver_servers.is_empty() {
             return Ok(None);
         }
         let key = (options.resolver_servers.clone(), options.resolver_ca_pem.clone());
-        let resolver = self.0.get_or_insert_with(&key, || create(&key, roots));
+        let resolver = self.0.get_or_insert_with(&key, || create(&key));
         resolver.map(Some).map_err(|e| Failure::new(Reason::DnsError, e))
     }
 }
@@ -99,24 +95,22 @@ fn given_address(options: &NetOptions, name: &str) -> Result<Option<IpAddr>, Fai
 }
 
 /// Creates a resolver that asks only the servers that the probe names.
-fn create(
-    (servers, ca_pem): &Servers,
-    roots: &rustls::RootCertStore,
-) -> Result<Arc<Resolver>, String> {
+fn create((servers, ca_pem): &Servers) -> Result<Arc<Resolver>, String> {
     let secure = |s: &ResolverServer| {
         matches!(s.transport(), ResolverTransport::Tls | ResolverTransport::Https)
     };
     if !servers.iter().any(secure) {
         return Resolver::of_servers(servers, None).map(Arc::new);
     }
-    let mut roots = roots.clone();
+    let mut roots = rustls::RootCertStore::empty();
     crate::tls::add_pem(&mut roots, ca_pem).map_err(|e| format!("resolver.ca: {e}"))?;
     let tls = rustls::ClientConfig::builder_with_provider(Arc::new(
         rustls::crypto::ring::default_provider(),
     ))
     .with_safe_default_protocol_versions()
     .map_err(|e| e.to_string())?
-    .with_root_certificates(roots)
+    .dangerous()
+    .with_custom_certificate_verifier(host_roots::verifier(roots))
     .with_no_client_auth();
     Resolver::of_servers(servers, Some(&tls)).map(Arc::new)
 }

@@ -1,14 +1,15 @@
 //! The TLS configurations of probes. They are cached for each set of options. Sessions are never
 //! resumed, because every run must measure a full handshake.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use probity_proto::v1::{Reason, TlsOptions};
+use probity_server::host_roots::{self, Roots};
+use rustls::ClientConfig;
 use rustls::client::Resumption;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::{ClientConfig, RootCertStore};
 
 use super::authorities::Authorities;
 use super::choice::Choices;
@@ -64,9 +65,7 @@ impl Unfit {
 /// The certificate authorities that this host trusts, and what all TLS connections share.
 #[derive(Debug)]
 pub(crate) struct Tls {
-    authorities: Arc<Authorities>,
-    configs: Cache<ConfigKey, Arc<TlsConfig>>,
-    chains: Arc<Chains>,
+    caches: Mutex<Arc<Caches>>,
     pub(super) choices: Choices,
 }
 
@@ -74,26 +73,46 @@ impl Tls {
     /// Loads the system's authorities. If there are none, Mozilla's are used.
     pub(crate) fn load() -> Tls {
         Tls {
-            authorities: Arc::new(Authorities::of_host()),
-            configs: Cache::new(CONFIGS_MAX),
-            chains: Arc::new(Cache::new(CHAINS_MAX)),
+            caches: Mutex::new(Arc::new(Caches::new(host_roots::current()))),
             choices: Choices::new(),
         }
     }
 
-    pub(crate) fn roots(&self) -> &RootCertStore {
-        self.authorities.store()
+    pub(super) fn config(&self, key: &ConfigKey) -> Result<Arc<TlsConfig>, Failure> {
+        self.config_with(host_roots::current(), key)
     }
 
-    pub(super) fn config(&self, key: &ConfigKey) -> Result<Arc<TlsConfig>, Failure> {
-        self.configs.get_or_insert_with(key, || self.build_config(key).map(Arc::new))
+    fn config_with(&self, roots: Arc<Roots>, key: &ConfigKey) -> Result<Arc<TlsConfig>, Failure> {
+        let mut known = self.caches.lock().unwrap_or_else(PoisonError::into_inner);
+        if !Arc::ptr_eq(&known.roots, &roots) {
+            *known = Arc::new(Caches::new(roots));
+        }
+        let caches = Arc::clone(&known);
+        drop(known);
+        caches.configs.get_or_insert_with(key, || caches.build_config(key).map(Arc::new))
+    }
+}
+
+/// The configurations and verified chains that hold until the host's roots change.
+#[derive(Debug)]
+struct Caches {
+    roots: Arc<Roots>,
+    configs: Cache<ConfigKey, Arc<TlsConfig>>,
+    chains: Arc<Chains>,
+}
+
+impl Caches {
+    fn new(roots: Arc<Roots>) -> Caches {
+        Caches { roots, configs: Cache::new(CONFIGS_MAX), chains: Arc::new(Cache::new(CHAINS_MAX)) }
     }
 
     fn build_config(&self, (options, alpn, identity): &ConfigKey) -> Result<TlsConfig, Failure> {
+        let of_host = Authorities::of(self.roots.clone());
         let authorities = match options.ca_pem.as_str() {
-            "" => self.authorities.clone(),
+            "" => Arc::new(of_host),
             pem => Arc::new(
-                (self.authorities.with_pem(pem))
+                of_host
+                    .with_pem(pem)
                     .map_err(|e| Failure::new(Reason::Unsupported, format!("tls.ca {e}")))?,
             ),
         };
@@ -160,4 +179,26 @@ fn rustls_config(
     config.alpn_protocols = settings.alpn.clone();
     config.resumption = Resumption::disabled();
     Ok(config)
+}
+
+#[cfg(all(test, any(feature = "http3", feature = "openssl")))]
+mod tests {
+    use super::*;
+    use crate::tls::judge::now_s;
+    use crate::tls::name::Name;
+
+    #[test]
+    fn cached_verdict_ends_when_the_hosts_roots_change() {
+        let signed = rcgen::generate_simple_self_signed(["shop.test".to_owned()]).expect("signed");
+        let der = signed.cert.der();
+        let name = Name::parse("shop.test").expect("a name");
+        let tls = Tls::load();
+        for (roots, is_trusted) in [(vec![], false), (vec![der.clone()], true), (vec![], false)] {
+            let config = tls.config_with(Arc::new(Roots::of(roots)), &ConfigKey::default());
+
+            let config = config.expect("valid options");
+            let seen = config.verifier.judge.judge([der.clone()].into(), &name, now_s());
+            assert_eq!(seen.expect("a certificate").verified.is_ok(), is_trusted);
+        }
+    }
 }

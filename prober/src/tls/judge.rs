@@ -155,8 +155,9 @@ pub(super) fn now_s() -> i64 {
 /// Entry point for tests/fuzz: judges the bytes as a server's certificate and as its issuer.
 #[cfg(feature = "fuzz")]
 pub(crate) fn fuzz(bytes: &[u8]) {
-    static AUTHORITIES: std::sync::LazyLock<Arc<Authorities>> =
-        std::sync::LazyLock::new(|| Arc::new(Authorities::of_host()));
+    static AUTHORITIES: std::sync::LazyLock<Arc<Authorities>> = std::sync::LazyLock::new(|| {
+        Arc::new(Authorities::of(probity_server::host_roots::current()))
+    });
     let judge = Judge {
         authorities: AUTHORITIES.clone(),
         algorithms: rustls::crypto::ring::default_provider().signature_verification_algorithms.all,
@@ -184,7 +185,9 @@ mod tests {
         let end_s = params.not_after.unix_timestamp();
         let key = rcgen::KeyPair::generate().expect("a key");
         let certificate = params.self_signed(&key).expect("a certificate");
-        let authorities = Authorities::of_host().with_pem(&certificate.pem()).expect("valid PEM");
+        let authorities = Authorities::of(probity_server::host_roots::current())
+            .with_pem(&certificate.pem())
+            .expect("valid PEM");
         let judge = Judge {
             authorities: Arc::new(authorities),
             algorithms: &[],
