@@ -143,6 +143,22 @@ fn corrected_step_costs_no_token_and_revives_none() {
 }
 
 #[test]
+fn token_keeps_its_expiry_date_through_several_wrong_steps() {
+    let mut world = World::new();
+    create_token(&mut world, "t-1", 90 * DAY);
+
+    for years in 1..=3 {
+        world.pass(S);
+        world.apply(Op::Tick(Tick {}));
+        step_forward(&mut world, YEAR);
+        set_ahead(&mut world, years * YEAR);
+
+        let token = world.state.tokens.get("t-1").expect("the token");
+        assert_eq!((world.state.calendar().date_us(token.expires_at_us) - START) / DAY, 90);
+    }
+}
+
+#[test]
 fn second_wrong_step_keeps_the_dates_since_the_first_one() {
     let mut world = after_an_outage(COMMAND_VERSION);
     step_forward(&mut world, YEAR);

@@ -39,7 +39,7 @@ pub(crate) fn set(state: &mut State, op: &SetClock) -> Option<Vec<ClockEra>> {
     let corrected = store_difference(state.meta_mut(), ahead_us, back_us);
     clock_steps::follow(state, back_us, corrected);
     if let Some(gap) = corrected {
-        tokens::restore_expiry(state, gap, back_us);
+        tokens::restore_expiry(state, gap, wrong_part_us(&gap, ahead_us, back_us));
     }
     push::on_dates_moved(state);
     launch::on_dates_moved(state);
@@ -48,11 +48,16 @@ pub(crate) fn set(state: &mut State, op: &SetClock) -> Option<Vec<ClockEra>> {
     Some(before)
 }
 
+/// The part of a gap that a step back corrects. The step forward has used up an earlier difference
+/// first, and only the rest became the gap.
+fn wrong_part_us(gap: &LogGap, ahead_us: i64, back_us: i64) -> i64 {
+    back_us.min(ahead_us - gap.ahead_us)
+}
+
 /// Returns the gap that the step corrects, if there is one.
 fn store_difference(meta: &mut MetaRecord, ahead_us: i64, back_us: i64) -> Option<LogGap> {
-    // The step forward has used up an earlier difference first. Only the rest became the gap.
     let corrected = meta.log_gap.take_if(|gap| {
-        let rest_us = back_us.min(ahead_us - gap.ahead_us);
+        let rest_us = wrong_part_us(gap, ahead_us, back_us);
         (0..=gap.until_us - gap.from_us).contains(&(rest_us - MINUTE_US))
     });
     let eras = &mut meta.clock_eras;
