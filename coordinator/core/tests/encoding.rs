@@ -39,7 +39,8 @@ fn stored() -> BTreeMap<&'static str, Reencode> {
         LogFilesRecord BlindAlertRecord BlindCheckRecord BlindnessRecord PushRecord RouteHoursRecord
         BlindSloRecord OverloadedCheckRecord
         DrillNoticeRecord DrillRecord DrillRunRecord DrillScheduleRecord ExternalAlertsRecord
-        ScenarioRecord OutageRecord
+        ScenarioRecord OutageRecord CheckAlertsRecord DepartedProberRecord InvitedProberRecord
+        MaintenanceWindowRecord ObjectiveRecord PlacementPassRecord
     }
 }
 
