@@ -36,3 +36,26 @@ impl HostScope {
         if is_private { HostScope::Private } else { HostScope::Public }
     }
 }
+
+/// Whether a host is a Service of Kubernetes, such as `web.shop.svc.cluster.local`.
+pub fn is_kubernetes_service(host: &str) -> bool {
+    host.split('.').skip(2).any(|label| label.eq_ignore_ascii_case("svc"))
+        && HostScope::of(host) == HostScope::Private
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn service_has_a_namespace_and_no_public_domain() {
+        for (host, expected) in [
+            ("web.shop.svc", true),
+            ("db-0.db.shop.SVC.cluster.local.", true),
+            ("api.eu.svc.example.com", false),
+            ("web.svc.internal", false),
+        ] {
+            assert_eq!(is_kubernetes_service(host), expected, "{host}");
+        }
+    }
+}

@@ -145,6 +145,8 @@ pub(crate) struct Candidate {
     pub(crate) joined_at_us: i64,
     pub(crate) presence: Presence,
     pub(crate) is_sick: bool,
+    /// The record of a prober does not have this, so `Fleet::of` sets it.
+    pub(crate) is_invited: bool,
     is_for_faults_only: bool,
     labels: BTreeMap<String, String>,
     able: Vec<&'static str>,
@@ -163,6 +165,7 @@ impl Candidate {
             joined_at_us: prober.joined_at_us,
             presence: Presence::of(prober, now),
             is_sick: prober.sick,
+            is_invited: false,
             is_for_faults_only: zone::is_for_faults_only(prober),
             labels: prober.labels.clone(),
             able: needed_capabilities(&prober.capabilities),

@@ -18,6 +18,7 @@ use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::*;
 use probity_proto::zone::{self, ZONES_MAX};
 
+use super::service_names;
 use crate::addresses;
 use crate::checks::zones::record;
 use crate::ranking::{self, Candidate, DEFAULT_COUNT, Presence};
@@ -104,6 +105,7 @@ pub(super) fn choose<'a>(
     let usual = Placement::default();
     let placement = check.placement.as_ref().unwrap_or(&usual);
     let suitable = fleet.iter().filter(|p| p.fits(placement) && p.is_wanted(placement)).collect();
+    let suitable = service_names::restrict(check, suitable);
     Chooser { check, placement, holders, suitable }.choose()
 }
 

@@ -31,6 +31,7 @@ pub mod push;
 pub(crate) mod rebalance;
 pub mod rows;
 pub mod runner_notes;
+pub(crate) mod service_names;
 mod silent_tickets;
 mod standings;
 pub mod trials;

@@ -5,7 +5,7 @@ use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::*;
 
 use super::choice::{self, Choice};
-use super::{closing, older_stores, standings, zone_renames};
+use super::{closing, older_stores, service_names, standings, zone_renames};
 use crate::checks::assign::{self, FirstRun};
 use crate::checks::{verdict, votes, witnesses};
 use crate::maintenance;
@@ -58,6 +58,9 @@ pub(crate) struct Fleet(pub(super) Vec<Candidate>);
 impl Fleet {
     pub(crate) fn of(state: &State) -> Fleet {
         let mut all = Vec::from_iter(state.probers.iter().map(|p| Candidate::of(p, state.now())));
+        for prober in &mut all {
+            prober.is_invited = state.invited.holds(&prober.name);
+        }
         all.sort_by(|a, b| a.zone.cmp(&b.zone));
         Fleet(all)
     }
@@ -86,6 +89,7 @@ impl Fleet {
 /// whether the check has moved.
 pub(crate) fn place(state: &mut State, fleet: &Fleet, check: &str) -> bool {
     zone_renames::apply(state, &fleet.0, check);
+    service_names::update(state, &fleet.0, check);
     let Some(record) = state.checks.get(check) else { return false };
     let open: Vec<_> = assign::of_check(state, check).filter(|a| a.until_us == 0).collect();
     let holders: Vec<&str> = open.iter().map(|a| a.prober.as_str()).collect();

@@ -83,6 +83,8 @@ rules! {
     RemovedZones = 6;
     /// Probers record when they first joined, so that a private address prefers the oldest zone.
     OldestZoneFirst = 6;
+    /// The check of a Kubernetes Service counts in only one cluster.
+    ServiceInOneCluster = 6;
     /// A prober that keeps losing its connection gets a ticket, and its cuts cost no uptime.
     FlappingTicket = 6;
     /// When a check goes down, the other checks of its host get an extra run.

@@ -6,6 +6,7 @@ mod growth;
 mod losses;
 mod placement;
 mod places;
+mod service_names;
 mod spreading;
 mod timelines;
 mod upgrade;

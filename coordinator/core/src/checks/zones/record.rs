@@ -40,6 +40,7 @@ pub(crate) fn inherit(state: &State, new: &mut CheckRecord, old: &CheckRecord) {
         own.all.clone_from(&known.all);
         own.hosts.clone_from(&known.hosts);
         own.is_searching = known.is_searching;
+        own.service_cluster = known.service_cluster;
         if new.spec != old.spec {
             own.hosts.retain(|_, reason| is_same_target && *reason == Reason::Good as i32);
         }
@@ -110,6 +111,11 @@ pub(crate) fn is_chosen(check: &CheckRecord) -> bool {
     check.zones.as_ref().is_none_or(|zones| zones.has_quorum)
         || check.placement.as_ref().is_some_and(|p| !p.zones.is_empty() || ranking::has_selector(p))
         || bugs::is_active(Bug::NewZoneCounts)
+}
+
+/// `fleet/service_names.rs` decides this.
+pub(crate) fn service_cluster(check: &CheckRecord) -> ServiceCluster {
+    check.zones.as_ref().map_or(ServiceCluster::Any, |zones| zones.service_cluster())
 }
 
 pub(crate) fn has_worked(check: &CheckRecord) -> bool {

@@ -23,6 +23,7 @@ use prost::Message as _;
 
 use crate::checks::older_documents;
 use crate::fleet::last_release::{join_times, sickness};
+use crate::fleet::{rebalance, service_names};
 use crate::gameday;
 use crate::refusal::refused;
 use crate::state::{Rule, State, audit};
@@ -116,6 +117,11 @@ pub(crate) fn migrate(state: &mut State, version: u32) {
     }
     if state.follows(Rule::OldestZoneFirst) {
         join_times::migrate(state);
+    }
+    if state.follows(Rule::ServiceInOneCluster)
+        && state.checks.iter().any(service_names::applies_to)
+    {
+        rebalance::place_all(state);
     }
     gameday::abort_for_upgrade(state);
 }

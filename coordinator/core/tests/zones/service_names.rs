@@ -1,0 +1,107 @@
+//! A name such as `web.shop.svc` is another Service in each Kubernetes cluster.
+
+use probity_proto::v1::command::Op;
+use probity_proto::v1::*;
+
+use super::places::*;
+use crate::common::*;
+
+/// The own prober `prod`, and the invited probers `staging` and `test`. Nothing has run yet.
+fn clusters(world: World, change: impl FnOnce(&mut ProbeSpec)) -> Places {
+    let mut places = Places::of(world, &["prod"], Vec::new());
+    for (id, name) in [("t-1", "staging"), ("t-2", "test")] {
+        let labels = [("zone".to_owned(), name.to_owned())].into();
+        let terms = Some(Invitation { labels, ..Invitation::default() });
+        let invitation = Some(CertifiedInvitation { id: id.to_owned(), terms });
+        let prober = name.to_owned();
+        places.world.apply(Op::RecoverInvitation(RecoverInvitation { prober, invitation }));
+        places.join(name);
+    }
+    places.world.put(vec![site("shop", |spec| {
+        spec.targets[0].address = "web.shop.svc:80".to_owned();
+        change(spec);
+    })]);
+    places
+}
+
+#[test]
+fn other_clusters_neither_page_nor_outvote_an_outage() {
+    let mut places = clusters(World::new(), |_| {});
+    places.fail(&["staging", "test"]);
+    assert_eq!(places.run(300), NOTHING);
+    assert_eq!(places.world.runners(SHOP), ["prod"]);
+    places.fail(&["prod"]);
+    assert_told(places.run(90), &["FIRING: shop is down"]);
+}
+
+#[test]
+fn service_of_another_cluster_stays_where_it_first_succeeds() {
+    let mut places = clusters(World::new(), |_| {});
+    places.set("prod", "", Reason::DnsNxdomain);
+    places.set("staging", "", Reason::DnsNxdomain);
+    assert_eq!(places.run(300), NOTHING);
+    places.set("staging", "", Reason::Good);
+    places.set("test", "", Reason::ConnectRefused);
+    assert_told(places.run(90), &["FIRING: shop is down"]);
+    assert_eq!(places.world.runners(SHOP), ["prod", "test"]);
+}
+
+#[test]
+fn own_service_that_starts_late_gets_its_check_back() {
+    let mut places = clusters(World::new(), |_| {});
+    places.fail(&["prod"]);
+    assert_told(places.run(300), &["NOTICE: zone prod does not count"]);
+    places.fail(&[]);
+    places.run(60);
+    assert_eq!(places.world.runners(SHOP), ["prod"]);
+}
+
+#[test]
+fn discovered_service_pages_even_if_it_has_never_worked() {
+    let mut places = clusters(World::new(), |spec| {
+        let source = Some(discovery::Source::Kubernetes(Default::default()));
+        spec.discovery = Some(Box::new(Discovery { source, max: 10, ..Discovery::default() }));
+        spec.targets.clear();
+    });
+    let address = "web.shop.svc:80".to_owned();
+    places.world.apply(Op::DiscoverTargets(DiscoverTargets {
+        namespace: "default".to_owned(),
+        probe: "shop".to_owned(),
+        generation: 1,
+        targets: vec![Target { key: "web".to_owned(), address, ..Target::default() }],
+        ..DiscoverTargets::default()
+    }));
+    places.fail(&["prod"]);
+    assert_told(places.run(90), &["FIRING"]);
+    assert_eq!(places.world.runners("default/shop/web"), ["prod"]);
+}
+
+#[test]
+fn check_is_blind_when_the_own_probers_are_deleted() {
+    let mut places = clusters(World::new(), |_| {});
+    places.run(60);
+    places.world.leave(&["prod"]);
+    places.run(30);
+    places.world.apply(Op::RemoveProber(RemoveProber { name: "prod".to_owned() }));
+    places.run(120);
+    assert_eq!(places.world.runners(SHOP), NOTHING);
+    assert!(places.world.state.blind_checks.get(SHOP).is_some());
+}
+
+#[test]
+fn probe_can_choose_another_cluster() {
+    let listed = Placement { zones: vec!["staging".to_owned()], ..Placement::default() };
+    let mut places = clusters(World::new(), |spec| spec.placement = Some(listed));
+    places.run(60);
+    assert_eq!(places.world.runners(SHOP), ["staging"]);
+}
+
+#[test]
+fn upgrade_withdraws_the_check_from_other_clusters() {
+    let mut places = clusters(World::at_version(5), |_| {});
+    places.run(60);
+    assert_eq!(places.world.runners(SHOP), ["prod", "staging", "test"]);
+    places.world.apply(Op::SetClusterVersion(SetClusterVersion { version: 6 }));
+    assert_eq!(places.run(60), NOTHING);
+    assert_eq!(places.world.runners(SHOP), ["prod"]);
+}
