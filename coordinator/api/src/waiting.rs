@@ -1,11 +1,11 @@
 //! Lists the notifications that are on their way: those that have failed, and those that wait for
 //! their turn, their group, or the hours of their route.
 
-use probity_core::alerting::undelivered::is_undelivered;
+use probity_core::alerting::undelivered::{has_destination, is_undelivered};
 use probity_core::alerting::{hours, outbox};
-use probity_core::{Key, Record, State, pair_prefix, resource_key};
+use probity_core::{Key, Record, State, pair_prefix};
+use probity_proto::key;
 use probity_proto::v1::{EpisodeRecord, OutboxRecord};
-use probity_proto::{ResourceKind, key};
 
 const TURN: &str = "waits for its turn: the receiver is busy, asked for a pause, or is at its \
      budget, unless `probity status` says that the leader is stuck";
@@ -25,8 +25,7 @@ fn of_episode(state: &State, episode: &EpisodeRecord) -> Vec<OutboxRecord> {
         rows.extend(of_closed_routes(state, episode));
         rows.sort_by_cached_key(Record::key);
     }
-    let kind = ResourceKind::Receiver.name();
-    rows.retain(|r| state.resources.get(&resource_key(kind, &r.namespace, &r.receiver)).is_some());
+    rows.retain(|row| has_destination(state, row));
     rows
 }
 

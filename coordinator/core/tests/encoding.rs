@@ -40,7 +40,7 @@ fn stored() -> BTreeMap<&'static str, Reencode> {
         BlindSloRecord OverloadedCheckRecord
         DrillNoticeRecord DrillRecord DrillRunRecord DrillScheduleRecord ExternalAlertsRecord
         ScenarioRecord OutageRecord CheckAlertsRecord DepartedProberRecord InvitedProberRecord
-        MaintenanceWindowRecord ObjectiveRecord PlacementPassRecord
+        MaintenanceWindowRecord ObjectiveRecord PlacementPassRecord DeletedReceiverRecord
     }
 }
 

@@ -2,7 +2,7 @@
 //! when the receiver works. They must not flood the receiver.
 
 use probity_core::alerting::outbox;
-use probity_core::alerting::undelivered::is_undelivered;
+use probity_core::alerting::undelivered::{has_destination, is_listed, is_undelivered};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::receiver_spec::Receiver;
 use probity_proto::v1::resource::Spec;
@@ -169,4 +169,56 @@ fn deferred_recipient_keeps_a_mail_listed_but_delays_no_reminder() {
     let deferred = row(&world);
     assert!(is_undelivered(&deferred) && outbox::due(&deferred, world.time_us), "{deferred:?}");
     assert_eq!(deferred.delivered_at_us, first_us);
+}
+
+fn delete_receiver(world: &mut World) {
+    world.delete("Route", "all");
+    world.delete("Receiver", "pager");
+}
+
+#[test]
+fn deleted_receiver_is_kept_until_it_has_its_resolve() {
+    for receiver in [webhook("http://a.example"), pager(Receiver::Pagerduty(Default::default()))] {
+        let mut world = world(receiver);
+        report_for(&mut world, 30, Reason::ConnectRefused);
+        answer(&mut world, true, false);
+        delete_receiver(&mut world);
+        assert!(!has_destination(&world.state, &row(&world)), "it gets only the resolve");
+
+        world.delete("SLO", "web-slo");
+
+        assert!(row(&world).resolved && outbox::due(&row(&world), world.time_us));
+        answer(&mut world, false, false);
+        assert!(is_listed(&world.state, &row(&world)), "{:?}", row(&world));
+        world.pass(S);
+        answer(&mut world, true, false);
+        assert!(world.state.deleted_receivers.is_empty());
+    }
+}
+
+#[test]
+fn deleted_receiver_that_never_got_the_alert_needs_no_resolve() {
+    let mut world = world(webhook("http://a.example"));
+    report_for(&mut world, 30, Reason::ConnectRefused);
+    answer(&mut world, false, false);
+
+    delete_receiver(&mut world);
+
+    assert!(world.state.outbox.is_empty());
+    assert!(world.state.deleted_receivers.is_empty());
+}
+
+#[test]
+fn new_receiver_takes_over_the_resolve_of_a_deleted_one() {
+    let mut world = world(webhook("http://a.example"));
+    report_for(&mut world, 30, Reason::ConnectRefused);
+    answer(&mut world, true, false);
+    delete_receiver(&mut world);
+    world.delete("SLO", "web-slo");
+    answer(&mut world, false, true);
+
+    world.put(vec![webhook("http://b.example")]);
+
+    assert!(outbox::due(&row(&world), world.time_us));
+    assert!(world.state.deleted_receivers.is_empty());
 }

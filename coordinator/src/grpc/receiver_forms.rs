@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 
 use probity_coordinator_api as api;
 use probity_coordinator_node::Live;
+use probity_core::alerting::outbox::deleted_receivers;
 use probity_core::{State, resource_key};
 use probity_proto::ResourceKind::{Receiver, Route};
 use probity_proto::names::Name;
@@ -142,6 +143,15 @@ impl OperatorService {
         if let Some(secret) = secret_of(&receiver)
             && !self.is_mentioned(secret.clone()).await?
         {
+            let needs_resolves = move |state: &State, _: &Live<'_>| {
+                deleted_receivers::find(state, &namespace, &name).is_some()
+            };
+            if self.node.query(needs_resolves).await? {
+                reply.notes.push(format!(
+                    "The secret {secret} stays in secretsDir, to resolve the open alerts."
+                ));
+                return Ok(reply);
+            }
             let path = self.own_secrets_dir().await?.map(|dir| dir.join(&secret));
             if !run_blocking(move || path.is_some_and(|path| remove_secret(&path).is_ok())).await? {
                 reply

@@ -1,6 +1,7 @@
 //! Reads from the replicated state what is due, and everything that a message about it needs.
 
 use probity_coordinator_api as api;
+use probity_core::alerting::outbox::deleted_receivers;
 use probity_core::alerting::{firings, outage, words};
 use probity_core::{Record, State, resource_key};
 use probity_proto::times::LocalTime;
@@ -23,6 +24,17 @@ pub(super) fn receiver<'a>(
     let key = resource_key(ResourceKind::Receiver.name(), &row.namespace, &row.receiver);
     let Some(Spec::Receiver(spec)) = &state.resources.get(&key)?.spec else { return None };
     Some((spec.receiver.as_ref()?, spec))
+}
+
+/// Like [`receiver`], but a resolve also finds a deleted receiver.
+pub(super) fn destination<'a>(
+    state: &'a State,
+    row: &OutboxRecord,
+) -> Option<(&'a Receiver, &'a ReceiverSpec)> {
+    receiver(state, row).or_else(|| {
+        let spec = deleted_receivers::for_row(state, row)?;
+        Some((spec.receiver.as_ref()?, spec))
+    })
 }
 
 /// Describes a row for the queue of its receiver.
@@ -88,7 +100,7 @@ pub(super) fn delivery(
     mut episode: EpisodeRecord,
     links: &LinkConfig,
 ) -> Option<Delivery> {
-    let (receiver, spec) = receiver(state, &row)?;
+    let (receiver, spec) = destination(state, &row)?;
     let habits = kind(receiver).habits();
     // For people, a burn alert ends with its outage.
     if (row.resolved || row.resolve_follows) && episode.resolved_at_us == 0 {

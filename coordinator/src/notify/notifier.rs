@@ -135,10 +135,10 @@ impl Notifier {
                         state: &State,
                         _: &Live<'_>,
                         row: &OutboxRecord| {
-            // The rows of a deleted receiver stay due, and are skipped.
+            // A deleted receiver gets only resolves. Its other rows stay due, and are skipped.
             if outbox::due(row, now)
                 && !in_progress.has(row)
-                && let Some((receiver, _)) = notifications::receiver(state, row)
+                && let Some((receiver, _)) = notifications::destination(state, row)
             {
                 let queue = all.entry((row.namespace.clone(), row.receiver.clone()));
                 let queue = queue

@@ -174,6 +174,8 @@ async fn find_receiver(
     let row = OutboxRecord {
         namespace: request.namespace.clone(),
         receiver: request.receiver.clone(),
+        // The message may be a resolve for a deleted receiver.
+        resolved: true,
         ..OutboxRecord::default()
     };
     let wanted = request.spec.clone().and_then(|spec| spec.receiver);
@@ -181,7 +183,7 @@ async fn find_receiver(
         if !state.members.iter().any(|member| caller.is(&member.name)) {
             return Err(Status::permission_denied("the caller is not a member of this cluster"));
         }
-        let own = notifications::receiver(state, &row).map(|(receiver, _)| receiver);
+        let own = notifications::destination(state, &row).map(|(receiver, _)| receiver);
         wanted.filter(|wanted| own == Some(wanted)).ok_or_else(|| {
             Status::failed_precondition("its state does not have this version of the receiver")
         })

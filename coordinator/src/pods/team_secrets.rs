@@ -24,6 +24,8 @@ pub(crate) struct TeamSecrets;
 
 impl Source for TeamSecrets {
     const PATIENCE: Duration = Duration::from_secs(6);
+    /// A deleted namespace takes its Secrets along, and its receivers still need their resolves.
+    const GRACE: Duration = Duration::from_secs(15);
 
     async fn fetch(&self, namespace: &str, name: &str) -> Reading {
         let Some((secret, key)) = kubernetes_secret(name) else {

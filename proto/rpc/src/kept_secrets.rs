@@ -39,6 +39,8 @@ pub type Reading = Result<String, NoValue>;
 pub trait Source: Clone + Send + Sync + 'static {
     /// How long the first use of a secret waits for it.
     const PATIENCE: Duration;
+    /// How long a value still serves after its first refusal.
+    const GRACE: Duration = RETRY;
 
     /// Reads `SECRET/KEY`, within a time limit.
     fn fetch(&self, namespace: &str, name: &str) -> impl Future<Output = Reading> + Send;
@@ -106,7 +108,11 @@ impl<S: Source> KeptSecrets<S> {
         let mut known = Known::default();
         loop {
             let answer = self.source.fetch(&key.0, &key.1).await;
-            let pause = if answer.is_ok() { REFRESH } else { RETRY };
+            let pause = match &answer {
+                Ok(_) => REFRESH,
+                Err(NoValue::Refused(_)) if known.value.is_some() && !known.was_refused => S::GRACE,
+                Err(_) => RETRY,
+            };
             publish.send_replace(Some(known.update(answer)));
             sleep(pause).await;
             let kept = if known.value.is_some() { VALUE_KEPT } else { ERROR_KEPT };

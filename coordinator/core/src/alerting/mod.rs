@@ -81,10 +81,12 @@ pub(crate) fn advance(state: &mut State) {
     // A storm has thousands of deliveries, and each needs only this last step.
     for namespace in std::mem::take(&mut state.current.routed).union(&changed) {
         pages::update(state, namespace);
+        outbox::deleted_receivers::prune(state, &probity_proto::key::prefix(&[namespace]));
     }
     // Only now does the outbox show what is left to send about the episodes that have just ended.
     if std::mem::take(&mut state.current.is_trim_due) {
         alerts::retention::trim(state, &outbox::with_waiting_resolves(state));
+        outbox::deleted_receivers::prune(state, "");
     }
 }
 

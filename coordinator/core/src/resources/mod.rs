@@ -20,6 +20,7 @@ use probity_proto::v1::*;
 
 use crate::alerting;
 use crate::alerting::conditions::slo_alerts;
+use crate::alerting::outbox::deleted_receivers;
 use crate::fleet::placement;
 use crate::refusal::refused;
 use crate::state::{Rule, State, audit, events, resource_key};
@@ -61,6 +62,7 @@ pub(crate) fn apply(
             note_probe(&old, &mut probes);
             slo_alerts::on_deleted(state, &old, op.purge);
             windows::on_deleted(state, &old);
+            deleted_receivers::on_deleted(state, &old);
             record(state, command, &old, "deleted", &old.document_json, "");
             changes.push(ResourceChange {
                 key: Some(key.clone()),
@@ -130,6 +132,7 @@ fn put(
         }
         state.index.add_resource(new);
         windows::on_put(state, old.as_ref(), new);
+        deleted_receivers::on_put(state, new);
         record(
             state,
             command,

@@ -314,6 +314,8 @@ state! {
     silences: SilenceRecord = 92, key |r| path_key([&r.namespace, &r.id]);
     /// The newest test of each receiver.
     receiver_tests: ReceiverTestRecord = 93, key |r| path_key([&r.namespace, &r.receiver]);
+    /// The deleted receivers that still need resolves.
+    deleted_receivers: DeletedReceiverRecord = 1000, key |r| path_key([&r.namespace, &r.receiver]);
     /// Which routes with hours are open.
     route_hours: RouteHoursRecord = 94, key |r| path_key([&r.namespace, &r.route]);
     /// The newest buckets of the history of each check.

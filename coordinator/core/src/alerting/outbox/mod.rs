@@ -6,6 +6,7 @@
 //!
 //! A new entry is held back until `pages/` releases it. `stage.rs` has the stages of an entry.
 
+pub mod deleted_receivers;
 pub mod late_sends;
 pub mod overdue;
 pub mod patience;

@@ -11,6 +11,7 @@ use probity_proto::ResourceKind;
 use probity_proto::receiver_kind::UNCONFIRMED;
 use probity_proto::v1::*;
 
+use super::deleted_receivers;
 use crate::alerting::alerts::firings;
 use crate::alerting::recipients::routes::{self, Audience};
 use crate::state::{State, events, resource_key};
@@ -36,11 +37,15 @@ pub fn is_undelivered(row: &OutboxRecord) -> bool {
     row.undelivered_since_us != 0
 }
 
-/// Whether a notification belongs in the list of undelivered notifications. It is left out if its
-/// receiver was deleted, because it will never be sent.
+/// Whether a notification belongs in the list of undelivered notifications.
 pub fn is_listed(state: &State, row: &OutboxRecord) -> bool {
-    let receiver = || resource_key(ResourceKind::Receiver.name(), &row.namespace, &row.receiver);
-    is_undelivered(row) && state.resources.get(&receiver()).is_some()
+    is_undelivered(row) && has_destination(state, row)
+}
+
+/// Whether a notification can be sent. A deleted receiver gets only resolves.
+pub fn has_destination(state: &State, row: &OutboxRecord) -> bool {
+    let receiver = resource_key(ResourceKind::Receiver.name(), &row.namespace, &row.receiver);
+    state.resources.get(&receiver).is_some() || deleted_receivers::for_row(state, row).is_some()
 }
 
 /// Retries the undelivered notifications of a receiver, including those that the leader gave up on.

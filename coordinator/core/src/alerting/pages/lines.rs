@@ -58,9 +58,12 @@ pub(super) fn channels<'a>(
     let channel = |((name, receiver), mut lines): ((&str, &str), Vec<Line<'a>>)| {
         lines.sort_unstable_by_key(|line| line.episode.number);
         let route = all.iter().find(|route| route.name == name).map(|route| &route.spec);
+        let deleted = outbox::deleted_receivers::find(state, namespace, receiver);
+        let audience = routes::audience(state, namespace, receiver)
+            .or_else(|| Some(deleted?.receiver.as_ref()?.audience()));
         Channel {
             route: route.filter(|route| routes::groups_for(state, namespace, route, receiver)),
-            is_pager: routes::audience(state, namespace, receiver) == Some(Audience::Pager),
+            is_pager: audience == Some(Audience::Pager),
             lines,
         }
     };
