@@ -127,7 +127,7 @@ pub fn targets_of(spec: &ProbeSpec, found: Vec<Found>) -> Result<(Vec<Target>, S
 
 /// Builds a target from the labels that a discovery found. The template in `discovery` gives the
 /// target its unique name, called its key. `discovery` also selects which labels the target keeps.
-fn target_of(discovery: &Discovery, labels: &Found) -> Result<Target, String> {
+pub fn target_of(discovery: &Discovery, labels: &Found) -> Result<Target, String> {
     let address = labels.get(ADDRESS).cloned().unwrap_or_default();
     let lookup = |name: &str| match name {
         "target.address" => Some(address.clone()),

@@ -60,7 +60,10 @@ pub(super) async fn query(
         Ok(())
     };
     match server.list(SLICES, "service.kubernetes.io/headless", first.ports, add_slice).await {
-        Ok(ports) => Ok(list(SERVICES, ports).await?.found),
+        Ok(mut ports) => {
+            ports.remember(spec, &sources.known_targets);
+            Ok(list(SERVICES, ports).await?.found)
+        }
         // Earlier releases did not need this permission.
         Err(ListError { is_forbidden: true, message }) => {
             tracing::warn!(error = message, "using port instead of a named targetPort");
@@ -299,14 +302,17 @@ fn service(item: &Value, ports: &mut Ports, found: &mut Inventory) -> Result<(),
             continue;
         }
         let own = [
-            (ADDRESS, format!("{host}:{}", ports.of_pods(item, port).unwrap_or(number))),
             ("__meta_kubernetes_service_scheme", ports::scheme(item, port).to_owned()),
             ("__meta_kubernetes_service_path", ports::path(item)),
             ("__meta_kubernetes_service_port_number", number.to_string()),
             ("__meta_kubernetes_service_port_name", text(port, "/name").to_owned()),
             ("__meta_kubernetes_service_port_protocol", text(port, "/protocol").to_owned()),
         ];
-        found.add(&common, own.map(|(name, value)| (name.to_owned(), value)))?;
+        let mut own = Found::from(own.map(|(name, value)| (name.to_owned(), value)));
+        let of_pods =
+            ports.of_pods(item, port).or_else(|| ports.recall(item, &host, [&common, &own]));
+        own.insert(ADDRESS.to_owned(), format!("{host}:{}", of_pods.unwrap_or(number)));
+        found.add(&common, own)?;
     }
     Ok(())
 }

@@ -296,6 +296,19 @@ impl LocalDiscovery {
     }
 }
 
+/// Reads the current targets of a probe that discovers Services. `None` if the read fails.
+async fn read_known_services(node: &Node, job: &Job) -> Option<Vec<Target>> {
+    let source = job.spec.discovery.as_ref().and_then(|d| d.source.as_ref());
+    if !matches!(source, Some(Source::Kubernetes(kubernetes)) if kubernetes.role == "service") {
+        return Some(Vec::new());
+    }
+    let key = probity_core::path_key([&job.namespace, &job.probe]);
+    let read = move |state: &State, _: &Live<'_>| {
+        state.discoveries.get(&key).map(|known| known.targets.clone()).unwrap_or_default()
+    };
+    node.query(read).await.ok()
+}
+
 #[instrument(
     target = WORK,
     name = "discovery",
@@ -303,7 +316,9 @@ impl LocalDiscovery {
     fields(probity.namespace = job.namespace, probity.probe = job.probe)
 )]
 async fn run_job(node: &Node, sources: &Sources, job: &Job, refresh: Duration) {
-    let found = find_targets(sources, job.spec.clone(), refresh).await;
+    let Some(known_targets) = read_known_services(node, job).await else { return };
+    let sources = Sources { known_targets, ..sources.clone() };
+    let found = find_targets(&sources, job.spec.clone(), refresh).await;
     let (targets, note, error) = match found {
         Ok((targets, note)) => (targets, note, String::new()),
         Err(error) => (Vec::new(), String::new(), error),

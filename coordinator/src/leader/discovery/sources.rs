@@ -4,6 +4,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use probity_proto::v1::Target;
 use probity_rpc::redact::Redactor;
 
 use crate::egress::{Clients, Egress, Policy, host_of};
@@ -26,6 +27,9 @@ pub(crate) struct Sources {
     pub(super) clients: Arc<Clients>,
     /// Redacts the secrets that were sent to the source, for example in error messages.
     pub(super) hidden: Redactor,
+    /// The current targets of a probe that discovers Services.
+    #[cfg_attr(not(any(feature = "kubernetes", feature = "fuzz")), allow(dead_code))]
+    pub(super) known_targets: Vec<Target>,
 }
 
 impl Sources {
@@ -46,6 +50,7 @@ impl Sources {
             parsing,
             clients,
             hidden,
+            known_targets: Vec::new(),
         }
     }
 

@@ -1,12 +1,14 @@
 //! Decides which ports of a Service are targets, and how a prober reaches each.
 //!
 //! The name of a headless Service resolves to its pods, so a prober must connect to `targetPort`.
-//! If that is a name, the Service's EndpointSlices have its number.
+//! If that is a name, the Service's EndpointSlices have its number. Without pods they do not, so
+//! the target keeps its last port: a new key would end its alert during the outage.
 
 use std::collections::BTreeMap;
 
 use probity_proto::probe_kind::PortProtocol;
-use probity_proto::v1::ProbeSpec;
+use probity_proto::v1::{Discovery, ProbeSpec, Target};
+use probity_resources::discovery::{ADDRESS, Found, target_of};
 use serde_json::Value;
 
 /// The choice of ports for one probe.
@@ -16,6 +18,9 @@ pub(super) struct Ports {
     wanted: Vec<String>,
     /// The numbers of named target ports, by namespace, Service and name of the Service's port.
     named: BTreeMap<[String; 3], Option<u64>>,
+    discovery: Discovery,
+    /// The current targets with their ports, by host.
+    known: BTreeMap<String, Vec<(u64, Target)>>,
 }
 
 impl Ports {
@@ -41,6 +46,44 @@ impl Ports {
             return port["targetPort"].as_u64();
         }
         *self.named.entry(key(service, &service["metadata"]["name"], port)).or_default()
+    }
+
+    /// Notes the current targets of the probe, for [`Ports::recall`].
+    pub(super) fn remember(&mut self, spec: &ProbeSpec, targets: &[Target]) {
+        self.discovery = spec.discovery.as_deref().cloned().unwrap_or_default();
+        for target in targets {
+            if let Some((host, port)) = target.address.rsplit_once(':')
+                && let Ok(port) = port.parse::<u64>()
+            {
+                self.known.entry(host.to_owned()).or_default().push((port, target.clone()));
+            }
+        }
+    }
+
+    /// Takes the port of a headless Service with which these labels give a current target.
+    pub(super) fn recall(
+        &mut self,
+        service: &Value,
+        host: &str,
+        labels: [&Found; 2],
+    ) -> Option<u64> {
+        if service["spec"]["clusterIP"] != "None" || !self.known.contains_key(host) {
+            return None;
+        }
+        let mut taken = Vec::new();
+        for port in service["spec"]["ports"].as_array()? {
+            if self.selects(service, port) {
+                taken.extend(self.of_pods(service, port));
+            }
+        }
+        let mut labels: Found = labels.into_iter().flat_map(Found::clone).collect();
+        let known = self.known.get_mut(host)?;
+        let place = known.iter().position(|(port, target)| {
+            labels.insert(ADDRESS.to_owned(), target.address.clone());
+            !taken.contains(port)
+                && target_of(&self.discovery, &labels).is_ok_and(|new| new == *target)
+        })?;
+        Some(known.remove(place).0)
     }
 
     pub(super) fn needs_slices(&self) -> bool {

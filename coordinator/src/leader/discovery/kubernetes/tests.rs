@@ -154,3 +154,28 @@ async fn refusal_of_the_server_is_reported() {
         Err("api/v1/namespaces/other/services: the server answered 403 Forbidden".to_owned())
     );
 }
+
+#[test]
+fn headless_service_without_pods_keeps_its_targets() {
+    use probity_proto::v1::{Discovery, Target};
+    let addresses = ["db.shop.svc:7000", "db.shop.svc:8080", "db.shop.svc:9090"];
+    let known = addresses.map(|a| Target { key: a.into(), address: a.into(), ..Target::default() });
+    let discovery = Discovery { key: "$(target.address)".to_owned(), ..Discovery::default() };
+    let spec = ProbeSpec { discovery: Some(Box::new(discovery)), ..ProbeSpec::default() };
+    let item = json!({
+        "metadata": {"name": "db", "namespace": "shop"},
+        "spec": {"clusterIP": "None", "ports": [
+            {"name": "peer", "port": 70, "targetPort": 7000},
+            {"name": "web", "port": 80, "targetPort": "web"},
+            {"name": "admin", "port": 90, "targetPort": "admin"},
+        ]},
+    });
+    let mut ports = Ports::default();
+    ports.remember(&spec, &known);
+    let mut found = Inventory::default();
+
+    service(&item, &mut ports, &mut found).expect("few targets");
+
+    let found = found.into_targets();
+    assert_eq!(found.iter().map(|f| f[ADDRESS].as_str()).collect::<Vec<_>>(), addresses);
+}
