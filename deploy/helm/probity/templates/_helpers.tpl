@@ -74,7 +74,9 @@ securityContext: {{ mergeOverwrite $strict (deepCopy (.Values.securityContext | 
 {{- $labels := merge (include "probity.labels" . | fromYaml) ($own.podLabels | default dict) ($all.podLabels | default dict) -}}
 labels: {{- toYaml $labels | nindent 2 }}
 annotations:
-  {{- with merge (dict) ($own.podAnnotations | default dict) ($all.podAnnotations | default dict) }}
+  {{- /* The emptyDir of a prober would keep the autoscaler from removing its node. */}}
+  {{- $defaults := ternary (dict "cluster-autoscaler.kubernetes.io/safe-to-evict" "true") (dict) (eq (last .) "prober") }}
+  {{- with merge (dict) ($own.podAnnotations | default dict) ($all.podAnnotations | default dict) $defaults }}
   {{- toYaml . | nindent 2 }}
   {{- end }}
 {{- end }}
@@ -113,26 +115,55 @@ serviceAccountName: {{ include "probity.fullname" $root }}-{{ last . }}
 enableServiceLinks: false
 securityContext: {{ include "probity.podSecurity" . }}
 {{- $common := dict "imagePullSecrets" $root.Values.image.pullSecrets "priorityClassName" $root.Values.priorityClassName }}
-{{- range $key, $value := merge $common (pick $values "nodeSelector" "tolerations" "affinity") }}
+{{- $placement := pick $values "nodeSelector" "tolerations" "affinity" }}
+{{- if has (last .) (list "coordinator" "prober") }}
+{{- $_ := set $placement "affinity" (include "probity.affinity" . | fromJson) }}
+{{- end }}
+{{- range $key, $value := merge $common $placement }}
 {{- if $value }}
 {{ $key }}: {{ toJson $value }}
 {{- end }}
 {{- end }}
 {{- end }}
 
+{{/* The scheduler ignores all spread constraints on a node that lacks the label of one. */}}
 {{- define "probity.spread" -}}
 topologySpreadConstraints:
-{{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
-  - topologyKey: {{ . }}
+  - topologyKey: kubernetes.io/hostname
     maxSkew: 1
     whenUnsatisfiable: ScheduleAnyway
-    {{- if eq (last $) "prober" }}
+    {{- if eq (last .) "prober" }}
     # The pods that a rollout replaces do not count.
     matchLabelKeys: [pod-template-hash]
     {{- end }}
     labelSelector:
-      matchLabels: {{- include "probity.selector" $ | nindent 8 }}
+      matchLabels: {{- include "probity.selector" . | nindent 8 }}
 {{- end }}
+
+{{/*
+A component's affinity as JSON, with an added preference for different zones.
+Different nodes weigh more, or a node without a zone label would attract all pods.
+*/}}
+{{- define "probity.affinity" -}}
+{{- $root := first . }}
+{{- $term := dict "labelSelector" (dict "matchLabels" (include "probity.selector" . | fromYaml)) }}
+{{- $weights := dict "kubernetes.io/hostname" 100 "topology.kubernetes.io/zone" 50 }}
+{{- if eq (last .) "prober" }}
+{{- if semverCompare ">=1.31-0" $root.Capabilities.KubeVersion.Version }}
+{{- $_ := set $term "matchLabelKeys" (list "pod-template-hash") }}
+{{- else }}
+{{- /* The old pods of a rollout would count, and override the spread constraint. */}}
+{{- $_ := unset $weights "kubernetes.io/hostname" }}
+{{- end }}
+{{- end }}
+{{- $affinity := deepCopy ((get $root.Values (last .)).affinity | default dict) }}
+{{- $anti := $affinity.podAntiAffinity | default dict }}
+{{- $terms := $anti.preferredDuringSchedulingIgnoredDuringExecution | default list }}
+{{- range $key, $weight := $weights }}
+{{- $terms = append $terms (dict "weight" $weight "podAffinityTerm" (merge (dict "topologyKey" $key) $term)) }}
+{{- end }}
+{{- $_ := set $anti "preferredDuringSchedulingIgnoredDuringExecution" $terms }}
+{{- set $affinity "podAntiAffinity" $anti | toJson }}
 {{- end }}
 
 {{/* The start may take 10 minutes: a prober listens only after it has enrolled. */}}
