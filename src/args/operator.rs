@@ -1,9 +1,12 @@
 //! Arguments of `probity operator`.
 
+use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::Args;
 use probity_proto::names::Name;
+
+use super::blackbox::listen_address;
 
 #[derive(Debug, Args)]
 pub(crate) struct OperatorArgs {
@@ -21,8 +24,11 @@ pub(crate) struct OperatorArgs {
     /// directory has the files `token` and `ca.crt`, the certificate of Probity's authority
     #[arg(long, value_name = "DIR")]
     pub(crate) service_account: Option<PathBuf>,
+    /// Serve /healthz and /readyz in plain HTTP at this address, such as :7604
+    #[arg(long, value_name = "ADDRESS", value_parser = listen_address)]
+    pub(crate) health_listen: Option<SocketAddr>,
     /// After an operator was removed or killed: set the statuses that it left to unknown, and exit.
     /// This needs no coordinator
-    #[arg(long, conflicts_with = "service_account")]
+    #[arg(long, conflicts_with_all = ["service_account", "health_listen"])]
     pub(crate) mark_stopped: bool,
 }

@@ -48,7 +48,16 @@ pub(super) async fn run(args: OperatorArgs, global: &Global) -> Outcome {
         false,
         &stop,
     );
-    probity_kubernetes::run(&config, coordinators, &stop).await.map_err(Fail::misuse)?;
+    let mut health_listener = None;
+    if let Some(address) = args.health_listen {
+        let listener = tokio::net::TcpListener::bind(address).await.map_err(|error| {
+            Fail::no(format!("cannot listen on {address}: {error}; change --health-listen"))
+        })?;
+        health_listener = Some(listener);
+    }
+    probity_kubernetes::run(&config, coordinators, health_listener, &stop)
+        .await
+        .map_err(Fail::misuse)?;
     Ok(std::process::ExitCode::SUCCESS)
 }
 

@@ -156,6 +156,10 @@ impl Objects {
         Ok(objects)
     }
 
+    pub(crate) fn has_any_list(&self) -> bool {
+        !self.listed.is_empty()
+    }
+
     pub(crate) fn is_listed(&self, key: &Key) -> bool {
         self.listed.iter().any(|scope| scope.contains(key))
     }

@@ -12,6 +12,7 @@ mod errands;
 mod events;
 mod experiments;
 mod health;
+mod health_checks;
 mod model;
 mod plan;
 mod rounds;

@@ -10,6 +10,7 @@ use futures_util::{StreamExt, stream};
 use jiff::Timestamp;
 use kube::Client;
 use probity_rpc::client::Operator;
+use tokio::net::TcpListener;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
@@ -20,6 +21,7 @@ use crate::conditions::Finding;
 use crate::coordinators;
 use crate::errands::{self, Errand};
 use crate::experiments::{self, Readiness};
+use crate::health_checks::{self, LatestRound, RoundOutcome};
 use crate::model::{Config, Failure, Key, Stored};
 use crate::plan::{self, Plan};
 use crate::status::{self, Evidence};
@@ -53,6 +55,7 @@ type Answered = (Key, Option<Finding>);
 pub async fn run(
     config: &Config,
     coordinators: Operator,
+    health_listener: Option<TcpListener>,
     stop: &CancellationToken,
 ) -> Result<(), String> {
     let client = cluster::connect().await?;
@@ -61,6 +64,10 @@ pub async fn run(
     let (errands, asked) = unbounded_channel();
     let (answered, answers) = unbounded_channel();
     let (readiness, ready) = watch::channel(Readiness::default());
+    let (latest_round, latest) = watch::channel(LatestRound::new(RoundOutcome::Starting));
+    if let Some(listener) = health_listener {
+        tokio::spawn(health_checks::serve(listener, latest, stop.clone()));
+    }
     let mut rounds = Rounds {
         config,
         client: &client,
@@ -69,6 +76,7 @@ pub async fn run(
         errands,
         asking: HashSet::new(),
         readiness,
+        latest_round,
         objects: Objects::default(),
         busy: HashSet::new(),
         attempts: HashMap::new(),
@@ -155,6 +163,7 @@ struct Rounds<'a> {
     /// The objects whose errand is under way.
     asking: HashSet<Key>,
     readiness: watch::Sender<Readiness>,
+    latest_round: watch::Sender<LatestRound>,
     objects: Objects,
     /// The namespaces whose plan is being carried out.
     busy: HashSet<String>,
@@ -180,7 +189,8 @@ impl Rounds<'_> {
                 Some(answer) = answers.recv() => self.finish_errand(answer),
                 () = sleep_until(due) => {
                     let began = Instant::now();
-                    self.round().await;
+                    let outcome = self.round().await;
+                    self.latest_round.send_replace(LatestRound::new(outcome));
                     self.readiness.send_replace(Readiness::of(&self.objects.all, began));
                     due = Instant::now() + REFRESH;
                     false
@@ -225,7 +235,7 @@ impl Rounds<'_> {
         }
     }
 
-    async fn round(&mut self) {
+    async fn round(&mut self) -> RoundOutcome {
         let Rounds { config, client, objects, attempts, outage, .. } = self;
         let stored = match coordinators::read_all(&mut self.coordinators, config).await {
             Ok(stored) => stored,
@@ -236,7 +246,7 @@ impl Rounds<'_> {
                     (error, Instant::now())
                 });
                 report(config, client, objects, |_| Evidence::Unreachable(why)).await;
-                return;
+                return RoundOutcome::NoCoordinators;
             }
         };
         if outage.take().is_some() {
@@ -266,5 +276,11 @@ impl Rounds<'_> {
         };
         report(config, client, objects, evidence).await;
         self.begin_errands(&stored);
+        // A watch does not notice that the API server has stopped responding.
+        if self.objects.has_any_list() && cluster::confirm(self.client, &[]).await.is_ok() {
+            RoundOutcome::Complete
+        } else {
+            RoundOutcome::NoKubernetes
+        }
     }
 }

@@ -54,6 +54,11 @@ labels: {{- include "probity.labels" . | nindent 2 }}
 release: {{ printf "%s.%s" .Release.Name .Release.Namespace | quote }}
 {{- end }}
 
+{{/* Reused values can pin the image of the last release, which rejects newer settings. */}}
+{{- define "probity.isLastRelease" -}}
+{{- if regexMatch "^v?0[.]5[.]" (.Values.image.tag | default "") }}true{{ end -}}
+{{- end }}
+
 {{- define "probity.image" -}}
 {{- $name := printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) -}}
 image: {{ list $name .Values.image.digest | compact | join "@" | quote }}
@@ -166,19 +171,19 @@ Different nodes weigh more, or a node without a zone label would attract all pod
 {{- set $affinity "podAntiAffinity" $anti | toJson }}
 {{- end }}
 
-{{/* The start may take 10 minutes: a prober listens only after it has enrolled. */}}
+{{/* Takes the name of the port. The start may take 10 minutes: a pod listens only after it has enrolled. */}}
 {{- define "probity.health" -}}
 startupProbe:
-  httpGet: {scheme: HTTPS, port: https, path: /healthz}
+  httpGet: {scheme: {{ upper . }}, port: {{ . }}, path: /healthz}
   periodSeconds: 1
   timeoutSeconds: 5
   failureThreshold: 600
 livenessProbe:
-  httpGet: {scheme: HTTPS, port: https, path: /healthz}
+  httpGet: {scheme: {{ upper . }}, port: {{ . }}, path: /healthz}
   timeoutSeconds: 5
   failureThreshold: 6
 readinessProbe:
-  httpGet: {scheme: HTTPS, port: https, path: /readyz}
+  httpGet: {scheme: {{ upper . }}, port: {{ . }}, path: /readyz}
   periodSeconds: 3
   timeoutSeconds: 5
 {{- end }}

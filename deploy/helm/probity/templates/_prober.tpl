@@ -36,7 +36,7 @@ faults: {allow: {{ toJson $root.Values.injector.allow }}}
     {{- end }}
   ports: [{name: https, containerPort: 7602}]
   resources: {{ toJson $root.Values.prober.resources }}
-  {{- include "probity.health" $root | nindent 2 }}
+  {{- include "probity.health" "https" | nindent 2 }}
   volumeMounts:
     {{- include "probity.enrolMounts" $root | nindent 4 }}
     - {name: config, mountPath: /config, readOnly: true}

@@ -66,7 +66,7 @@ spec:
             {{- end }}
           ports: [{name: https, containerPort: 7600}, {name: grpc, containerPort: 7601}]
           resources: {{ toJson $values.resources }}
-          {{- include "probity.health" . | nindent 10 }}
+          {{- include "probity.health" "https" | nindent 10 }}
           volumeMounts:
             - {name: config, mountPath: /config, readOnly: true}
             - {name: secrets, mountPath: /secrets, readOnly: true}

@@ -86,6 +86,11 @@ spec:
             - --server={{ include "probity.servers" . }}
             - --tls-dir=/tls
             - --service-account=/enrol
+          {{- if not (include "probity.isLastRelease" .) }}
+            - --health-listen=:7604
+          ports: [{name: http, containerPort: 7604}]
+          {{- include "probity.health" "http" | nindent 10 }}
+          {{- end }}
           resources: {{- toYaml .Values.operator.resources | nindent 12 }}
           volumeMounts: {{- include "probity.enrolMounts" . | nindent 12 }}
       volumes: {{- include "probity.enrolVolumes" . | nindent 8 }}
