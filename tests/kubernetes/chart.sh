@@ -2,6 +2,7 @@
 # The steps of tests/kubernetes/run that test the chart.
 
 CHART=deploy/helm/probity
+TWO_NODES=coordinator.config.kubernetes.allowSharedNode=true
 : "${PROBITY:=}" "${cluster:=}"
 
 upgrade() { helm upgrade probity "$CHART" --namespace probity --reuse-values --timeout 10m "$@" >/dev/null; }
@@ -43,7 +44,7 @@ END
 }
 
 step_install() {
-    install_with_probe
+    install_with_probe --set $TWO_NODES
     await "three members vote" has_three_voters
     shows 'all(.items[].status; .httpAddress == .name + ".probity.svc:7600")' get members
     await "the common Service answers" shows '.probers.alive == 2' status --server probity:7601
@@ -268,7 +269,7 @@ step_from_release() {
     local has_operator=true
     [[ $("$OLD_PROBITY" version) == *kubernetes* ]] || has_operator=false
     CHART=$WORK/$CHART install_with_probe --set operator.enabled=$has_operator
-    upgrade --wait --set operator.enabled=true
+    upgrade --wait --set operator.enabled=true --set $TWO_NODES
     in_release rollout status statefulset/probity-coordinator --timeout 5m
     apply_last_probe
     helm show crds "$CHART" | kubectl apply --server-side --force-conflicts -f -

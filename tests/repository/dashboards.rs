@@ -19,7 +19,7 @@ use serde_json::Value;
 use crate::generated::check;
 
 /// The Prometheus alert rules, each as (name, expression, duration, severity, summary).
-const ALERTS: [(&str, &str, &str, &str, &str); 10] = [
+const ALERTS: [(&str, &str, &str, &str, &str); 11] = [
     (
         "ProbityNoLeader",
         "sum(probity_raft_leader) == 0 or absent(probity_raft_leader)",
@@ -82,6 +82,13 @@ const ALERTS: [(&str, &str, &str, &str, &str); 10] = [
         "15m",
         "ticket",
         "A coordinator cannot write its regular backups; `probity status` says why.",
+    ),
+    (
+        "ProbityOperatorDown",
+        "probity_member_warning{kind='operator-down'} == 1",
+        "5m",
+        "ticket",
+        "The operator is not ready, so changes in Kubernetes are not applied.",
     ),
     (
         "ProbityNotificationsStuck",

@@ -17,6 +17,8 @@ pub struct KubernetesConfig {
     pub(crate) prober_labels: BTreeMap<String, String>,
     pub(crate) read_secrets: bool,
     pub(crate) config_map: Option<String>,
+    pub(crate) operator_deployment: Option<String>,
+    pub(crate) allow_shared_node: bool,
 }
 
 config_object! {
@@ -38,6 +40,11 @@ config_object! {
         /// An existing ConfigMap on which the first of `initialMembers` notes the cluster's id. If
         /// it finds another id there, `ProbityStateLost` fires.
         config_map: Option<String>,
+        /// The operator's Deployment in the coordinator's namespace. `ProbityOperatorDown` fires
+        /// while it exists and has no ready pod.
+        operator_deployment: Option<String>,
+        /// Do not warn if one node runs a majority of the coordinators or of the probers.
+        allow_shared_node: bool = "false",
     }
 }
 
@@ -69,6 +76,8 @@ impl KubernetesFile {
             prober_labels: self.prober_labels,
             read_secrets: self.read_secrets,
             config_map: self.config_map,
+            operator_deployment: self.operator_deployment,
+            allow_shared_node: self.allow_shared_node,
         }
     }
 }

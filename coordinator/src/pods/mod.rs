@@ -16,4 +16,5 @@ pub(crate) mod labels;
 pub(crate) mod lost_state;
 mod present_labels;
 pub(crate) mod team_secrets;
+pub(crate) mod warnings;
 pub(crate) mod zones;

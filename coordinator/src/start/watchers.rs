@@ -41,6 +41,11 @@ impl Member {
         self.spawn_until_stop(late_sends::run(node(), config.tls.clone()));
         self.spawn_until_stop(own_disk::watch(node(), config.data_dir.clone()));
         self.spawn_until_stop(own_files::watch(node(), config.data_dir.clone()));
+        if config.initial_members.keys().next() == Some(&config.name)
+            && let Some(pods) = &config.kubernetes
+        {
+            self.spawn_until_stop(crate::pods::warnings::watch(node(), pods.clone()));
+        }
     }
 
     fn spawn_until_stop(&self, task: impl Future<Output = ()> + Send + 'static) {

@@ -13,6 +13,9 @@ kubernetes:
   certificateLifetime: {{ .Values.certificateLifetime }}
   readSecrets: true
   configMap: {{ $name }}-authority
+  {{- if not (include "probity.isLastRelease" .) }}
+  operatorDeployment: {{ $name }}-operator
+  {{- end }}
   proberLabels:
     {{ include "probity.proberLabel" . }}
   serviceAccounts:

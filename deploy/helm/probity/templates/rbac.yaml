@@ -32,6 +32,9 @@ metadata: {{- include "probity.metadata" (list . "coordinator") | nindent 2 }}
 {{- $rules = list "{apiGroups: [''], resources: [pods], verbs: [get]}" }}
 {{- include "probity.grant" (dict "root" . "purpose" "probers" "rules" $rules "namespace" .Release.Namespace) }}
 
+{{- $rules = list (printf "{apiGroups: [apps], resources: [deployments], resourceNames: [%s-operator], verbs: [get]}" (include "probity.fullname" .)) }}
+{{- include "probity.grant" (dict "root" . "purpose" "operator-health" "rules" $rules "namespace" .Release.Namespace) }}
+
 {{- $authority := print (include "probity.fullname" .) "-authority" }}
 {{- $events := "{apiGroups: [''], resources: [events], verbs: [create]}" }}
 {{- $rules = list (printf "{apiGroups: [''], resources: [configmaps], resourceNames: [%s], verbs: [get, patch]}" $authority) $events }}

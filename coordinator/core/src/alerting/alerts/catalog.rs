@@ -155,6 +155,8 @@ pub fn names_of_warning(kind: WarningKind) -> (&'static str, &'static str) {
         WarningKind::FilesRefused => ("files-refused", "ProbityFilesRefused"),
         WarningKind::ClocksDiffer => ("clocks-differ", "ProbityClocksDiffer"),
         WarningKind::DiskSpaceLow => ("disk-space-low", "ProbityDiskSpaceLow"),
+        WarningKind::SharedNode => ("shared-node", "ProbitySharedNode"),
+        WarningKind::OperatorDown => ("operator-down", "ProbityOperatorDown"),
         WarningKind::StateLost => ("state-lost", "ProbityStateLost"),
         WarningKind::StoreDeleted => ("store-deleted", "ProbityStoreDeleted"),
     }

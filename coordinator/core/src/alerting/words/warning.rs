@@ -37,6 +37,12 @@ pub fn problem(member: &str, warning: &MemberWarning, zone: LocalTime<'_>) -> St
         WarningKind::DiskSpaceLow => {
             format!("the disk of member {member} is almost full; a full disk stops the member")
         }
+        WarningKind::SharedNode => {
+            format!("one faulty node can stop alerts or cause false ones: {detail}")
+        }
+        WarningKind::OperatorDown => {
+            "the operator is not ready, so changes in Kubernetes are not applied".to_owned()
+        }
         WarningKind::StateLost => "all coordinators have lost their volumes: history, budgets, \
              silences, revocations, and resources that are not objects of Kubernetes are gone"
             .to_owned(),
@@ -86,6 +92,10 @@ pub fn advice(member: &str, warning: &MemberWarning) -> String {
         WarningKind::DiskSpaceLow => {
             format!("free space on the file system of {dir}, or enlarge it")
         }
+        WarningKind::SharedNode => {
+            "follow \"Spread the pods\" in docs/start/kubernetes.md".to_owned()
+        }
+        WarningKind::OperatorDown => format!("see `{}`, and the log of its pod", warning.detail),
         WarningKind::StateLost => {
             format!("restore a backup, or accept the loss with `{}`", warning.detail)
         }
