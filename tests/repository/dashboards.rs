@@ -92,10 +92,10 @@ const ALERTS: [(&str, &str, &str, &str, &str); 11] = [
     ),
     (
         "ProbityNotificationsStuck",
-        "probity_notifications_waiting > 0",
+        "probity_notifications_stuck > 0",
         "10m",
         "page",
-        "A receiver does not accept notifications, so its alerts do not arrive.",
+        "Receiver {{ $labels.namespace }}/{{ $labels.receiver }} does not accept notifications.",
     ),
 ];
 

@@ -1,6 +1,7 @@
 //! Serves `/metrics` in the Prometheus text format. Only the leader exports SLO metrics, so that a
 //! sum over all members counts each SLO once.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
 
 use probity_api::{Slo, SloUnit};
@@ -8,6 +9,7 @@ use probity_coordinator_api as api;
 use probity_coordinator_node::query_times::QueryTimes;
 use probity_coordinator_node::{Live, Node, ProposeError};
 use probity_core::account::AccountView;
+use probity_core::alerting::outbox::overdue;
 use probity_core::alerting::{AlertSource, HasSource};
 use probity_core::alerting::{names_of_warning, warning_kinds};
 use probity_core::{State, slo};
@@ -69,6 +71,8 @@ probity_server::metrics! {
         "Whether a rule fires; its series has either slo, or probe and target.";
     WAITING: Gauge "probity_notifications_waiting" []
         "Notifications whose latest state has not been delivered to the receiver.";
+    STUCK: Gauge "probity_notifications_stuck" [namespace, receiver]
+        "Notifications that are overdue, and firing alerts that the receiver has rejected.";
     VERDICT: Gauge "probity_check_verdict" [namespace, probe, target, verdict]
         "1 for a check's current verdict.";
     DISCOVERED: Gauge "probity_discovery_targets" [namespace, probe]
@@ -110,6 +114,7 @@ pub(crate) async fn scrape(node: &Node, connections: &Connections) -> Result<Str
     if status.role == Role::Leader {
         out.set(&VIOLATIONS, violations as f64);
         cluster(node, &mut out).await?;
+        receivers(node, &mut out).await?;
         discoveries(node, &mut out).await?;
         game_days(node, &mut out).await?;
         slos(node, &mut out).await?;
@@ -173,6 +178,26 @@ async fn cluster(node: &Node, out: &mut Scrape) -> Result<(), ProposeError> {
         *active += usize::from(f.active_at_us != 0 && f.ended_at_us == 0);
     };
     out.set(&FAULTS, api::fold(node, |state| &state.faults, 0, active).await? as f64);
+    Ok(())
+}
+
+async fn receivers(node: &Node, out: &mut Scrape) -> Result<(), ProposeError> {
+    type Counts = BTreeMap<[String; 2], f64>;
+    let add = |all: &mut Counts, _: &State, _: &Live<'_>, receiver: &Resource| {
+        all.insert([receiver.namespace.clone(), receiver.name.clone()], 0.0);
+    };
+    let all = api::fold_kind(node, ResourceKind::Receiver, Counts::new(), add).await?;
+    let count = |all: &mut Counts, state: &State, live: &Live<'_>, row: &OutboxRecord| {
+        let is_rejected = row.given_up && !row.resolved;
+        if row.delivered_revision != row.revision
+            && (is_rejected || overdue::since_us(state, row, live.now_us).is_some())
+            && let Some(stuck) = all.get_mut(&[row.namespace.clone(), row.receiver.clone()])
+        {
+            *stuck += 1.0;
+        }
+    };
+    let all = api::fold(node, |state| &state.outbox, all, count).await?;
+    out.add(&STUCK, all.iter().map(|(key, stuck)| (key.each_ref().map(String::as_str), *stuck)));
     Ok(())
 }
 
