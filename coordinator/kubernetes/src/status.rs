@@ -60,6 +60,12 @@ pub(crate) fn update(
     if let (Some(true), Evidence::Read { stored: Some(stored), .. }) = (ready.0, evidence) {
         notifies = health::notifies(stored.diagnosis.as_ref());
         held = stored.held().map(|held| health::hold(key, held));
+        if stored.diagnosis.as_ref().is_some_and(|diagnosis| diagnosis.is_unserved) {
+            new.warnings.push(format!(
+                "this page is not served: set statusPage.resource to {}/{} in coordinator.yaml",
+                key.namespace, key.name
+            ));
+        }
         match &stored.health {
             Health::Probe(probe) => {
                 up = health::verdict(key, probe, stored.diagnosis.as_ref());

@@ -165,3 +165,15 @@ fn experiment_waits_for_the_version_that_was_applied_with_it() {
         assert_eq!(why.is_none(), may_start, "{spec}, {name}: {why:?}");
     }
 }
+
+#[test]
+fn resource_that_is_not_served_has_a_warning() {
+    let mut wanted = probe(json!({}));
+    let mut stored = stored(Verdict::Up, Reach::NoAlert);
+    stored.diagnosis.get_or_insert_default().is_unserved = true;
+
+    report(&mut wanted, read(&stored));
+
+    let warnings = wanted.object.data["status"]["warnings"].to_string();
+    assert!(warnings.contains("set statusPage.resource to shop/web"), "{warnings}");
+}

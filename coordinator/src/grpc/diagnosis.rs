@@ -11,7 +11,7 @@ use probity_core::alerting::reach::{self, Answers, ReceiverReach, RuleReach};
 use probity_core::bounds::UNUSABLE_RECEIVERS_MAX;
 use probity_core::checks::prober_state;
 use probity_core::{
-    Record, State, assign, checks, discovery, pair_prefix, placement, resource_key, slo,
+    Key, Record, State, assign, checks, discovery, pair_prefix, placement, resource_key, slo,
 };
 use probity_proto::text::shorten;
 use probity_proto::v1::resource::Spec;
@@ -27,8 +27,13 @@ use crate::auth::Admitted;
 use crate::notify::endpoints::UNUSABLE_PER_NAMESPACE;
 
 /// In the order of their keys.
-const KINDS: [ResourceKind; 4] =
-    [ResourceKind::Probe, ResourceKind::Receiver, ResourceKind::Route, ResourceKind::Slo];
+const KINDS: [ResourceKind; 5] = [
+    ResourceKind::Probe,
+    ResourceKind::Receiver,
+    ResourceKind::Route,
+    ResourceKind::Slo,
+    ResourceKind::StatusPage,
+];
 /// These limits keep a page within the size of a message.
 const PAGE_ITEMS_MAX: usize = 2_000;
 const TEXT_CHARS_MAX: usize = 500;
@@ -43,6 +48,8 @@ struct Page {
     namespaces: BTreeSet<String>,
     after: String,
     answers: Answers,
+    /// The StatusPage that this member serves.
+    served: Option<Key>,
     reply: DiagnoseReply,
 }
 
@@ -61,7 +68,9 @@ impl OperatorService {
             api::fold(node, |s| &s.receiver_tests, sent.await?, |all, _, _, t| all.add_test(t));
         let answers = tested.await?;
         let namespaces = namespaces.into_iter().collect();
-        let mut page = Page { scope, namespaces, after, answers, reply: Default::default() };
+        let served = self.config.status_page.as_ref().and_then(|page| page.served_key());
+        let mut page =
+            Page { scope, namespaces, after, answers, served, reply: Default::default() };
         for kind in KINDS {
             page = api::fold_kind(node, kind, page, Page::add).await?;
         }
@@ -78,11 +87,14 @@ impl Page {
             return;
         }
         let judge = Judge { state, now_us: live.now_us, namespace, answers: &self.answers };
-        let (reach, detail) = judge.resource(resource);
+        let is_status_page = resource.kind == ResourceKind::StatusPage;
+        let (reach, detail) =
+            if is_status_page { (Reach::NoAlert, String::new()) } else { judge.resource(resource) };
         let mut item = Diagnosis {
             key: Some(key_of(resource)),
             reach: reach.into(),
             detail: shorten(&detail, TEXT_CHARS_MAX),
+            is_unserved: is_status_page && self.served != Some(resource.key()),
             ..Diagnosis::default()
         };
         if resource.kind == ResourceKind::Probe {

@@ -108,6 +108,12 @@ impl StatusPageConfig {
         &self.source
     }
 
+    /// The key of the StatusPage that is served, unless the configuration describes the page.
+    pub(crate) fn served_key(&self) -> Option<probity_core::Key> {
+        let Source::Resource { namespace, name } = &self.source else { return None };
+        Some(resource_key(ResourceKind::StatusPage.name(), namespace, name))
+    }
+
     /// Returns what the page shows, or `None` if its resource does not exist.
     pub(super) fn page(&self, state: &State) -> Option<Page> {
         let (namespace, name) = match &self.source {
