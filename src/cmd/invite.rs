@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 use std::process::ExitCode;
 
+use probity_proto::endpoint::host_and_port;
+use probity_proto::host_scope::is_kubernetes_service;
 use probity_proto::text::shell_word;
 use probity_proto::v1::Invitation;
 use probity_proto::{times, zone};
@@ -65,6 +67,7 @@ pub(super) async fn run(
     args: InviteArgs,
     format: Format,
 ) -> Outcome {
+    let has_labels = !args.label.is_empty();
     let mut labels = BTreeMap::from_iter(args.label);
     if labels.insert(zone::LABEL.to_owned(), args.zone).is_some() {
         return Err(Fail::misuse("--label cannot set the zone: use only --zone"));
@@ -88,6 +91,12 @@ pub(super) async fn run(
             format!("To take it back: probity ca revoke {id} --with-probers"),
         ]
     });
+    if has_labels {
+        print_err!(
+            "note: a label does not reserve a prober, so it runs the checks of all namespaces; \
+             with `faultsOnly: true` in its prober.yaml, it runs only those that select it"
+        );
+    }
     try_address(settings, &reply.address).await;
     Ok(ExitCode::SUCCESS)
 }
@@ -95,6 +104,12 @@ pub(super) async fn run(
 /// Takes the way that the new host will take. A failure is only a warning, because many servers
 /// cannot reach their own public address.
 async fn try_address(settings: &Settings, address: &str) {
+    if is_kubernetes_service(host_and_port(address).0) {
+        print_err!(
+            "warning: {address} works only inside its Kubernetes cluster; for other hosts, pass \
+             --url, or set coordinator.config.externalUrl in the chart"
+        );
+    }
     let url = url::Url::parse(address).ok().filter(url::Url::has_host);
     if let Some(name) = url.as_ref().and_then(url::Url::domain).filter(|name| !name.contains('.')) {
         print_err!(
