@@ -35,6 +35,13 @@ monitoring:
   # The labels by which your Prometheus selects them, such as {release: kube-prometheus-stack}.
   labels: {}
 
+# Installs only probers, which join another installation. coordinator, operator and discovery then do not apply.
+join:
+  # The address from `probity invite --zone ZONE --pool COUNT`.
+  url: ""
+  # A Secret of the release's namespace, with the invitation's token under the key token.
+  secret: ""
+
 coordinator:
   # 1, 3 or 5. An upgrade cannot change it.
   replicas: 3

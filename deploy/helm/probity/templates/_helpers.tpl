@@ -193,14 +193,18 @@ readinessProbe:
 - {name: enrol, mountPath: /enrol, readOnly: true}
 {{- end }}
 
-{{/* Because of its audience, this token is of no use at the API server. */}}
+{{/* Because of its audience, the token of the service account is of no use at the API server. */}}
 {{- define "probity.enrolVolumes" -}}
 - {name: tls, emptyDir: {medium: Memory, sizeLimit: 1Mi}}
 - name: enrol
   projected:
     sources:
+      {{- if (.Values.join).url }}
+      - secret: {name: {{ quote .Values.join.secret }}, items: [{key: token, path: token}]}
+      {{- else }}
       - serviceAccountToken: {path: token, audience: probity, expirationSeconds: 600}
       - configMap: {name: {{ include "probity.fullname" . }}-authority}
+      {{- end }}
 {{- end }}
 
 {{/* The entries NAME.allow of a ConfigMap. Takes a component's secrets. */}}

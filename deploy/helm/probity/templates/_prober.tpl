@@ -2,7 +2,7 @@
 
 {{- define "probity.proberDefaults" -}}
 {{- $root := first . -}}
-coordinators: {{ include "probity.servers" $root | splitList "," | toJson }}
+coordinators: {{ ($root.Values.join).url | default (include "probity.servers" $root) | splitList "," | toJson }}
 dataDir: /data/probity
 listen: {http: ":7602"}
 tls: {dir: /tls}
@@ -28,7 +28,11 @@ faults: {allow: {{ toJson $root.Values.injector.allow }}}
 {{- $root := first . -}}
 - name: prober
   {{- include "probity.container" $root | nindent 2 }}
+  {{- if ($root.Values.join).url }}
+  args: [prober, --config, /config/prober.yaml, --token-file, /enrol/token]
+  {{- else }}
   args: [prober, --config, /config/prober.yaml, --service-account, /enrol, --label, node=$(NODE)]
+  {{- end }}
   env:
     - {name: NODE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
     {{- range $root.Values.prober.env }}

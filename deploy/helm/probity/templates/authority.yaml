@@ -11,6 +11,7 @@ annotations:
   helm.sh/hook-weight: {{ quote . }}
   helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 {{- end }}
+{{- if not (.Values.join).url }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -54,3 +55,4 @@ spec:
           {{- include "probity.container" . | nindent 10 }}
           args: [ca, init-secret, {{ $name }}{{ if (.Values.monitoring).serviceMonitor }}, --viewer={{ $viewer }}{{ end }}]
           resources: {{ toJson .Values.coordinator.resources }}
+{{- end }}

@@ -24,6 +24,7 @@ kubernetes:
     {{ $name }}-injector: [prober]
     {{ $name }}-operator: {{ toJson .Values.operator.roles }}
 {{- end }}
+{{- if not (.Values.join).url }}
 {{- $defaults := include "probity.coordinatorDefaults" . | fromYaml }}
 {{- $config := mergeOverwrite $defaults (deepCopy .Values.coordinator.config) }}
 apiVersion: v1
@@ -36,3 +37,4 @@ data:
     {{- set (set $config "name" $name) "advertise" $address | toYaml | nindent 4 }}
   {{- end }}
   {{- include "probity.allowFiles" .Values.coordinator.secrets | indent 2 }}
+{{- end }}

@@ -1,3 +1,4 @@
+{{- if not (.Values.join).url }}
 {{- $own := list . "coordinator" }}
 {{- $name := include "probity.fullname" . }}
 {{- $values := .Values.coordinator }}
@@ -97,3 +98,4 @@ spec:
   maxUnavailable: 1
   selector:
     matchLabels: {{- include "probity.selector" $own | nindent 6 }}
+{{- end }}

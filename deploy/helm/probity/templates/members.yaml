@@ -3,6 +3,7 @@ Makes the API server refuse a change of coordinator.replicas, where `lookup` doe
 Argo CD and Flux stop at the ConfigMap. kubectl goes on after an error, so it needs the policy.
 A field of the StatefulSet cannot do this: an upgrade could not add an immutable one.
 */}}
+{{- if not (.Values.join).url }}
 {{- $own := list . "members" }}
 {{- $name := include "probity.fullname" . }}
 {{- $global := printf "%s-%s-members" .Release.Namespace $name }}
@@ -44,4 +45,5 @@ metadata:
   name: {{ $global }}
   labels: {{- include "probity.labels" $own | nindent 4 }}
 spec: {policyName: {{ $global }}, validationActions: [Deny]}
+{{- end }}
 {{- end }}

@@ -3,6 +3,7 @@ Helm deletes the operator's rights before its pod ends, so a Probe would say "up
 This Job sets the statuses to unknown instead. Its rights end with the hook.
 Under `helm template`, lookup finds nothing and the Job is left out: kubectl would run it at once.
 */}}
+{{- if not (.Values.join).url }}
 {{- $operator := print (include "probity.fullname" .) "-operator" }}
 {{- $isHelm := lookup "rbac.authorization.k8s.io/v1" "ClusterRole" "" "view" }}
 {{- if and $isHelm (or .Values.operator.enabled (lookup "apps/v1" "Deployment" .Release.Namespace $operator)) }}
@@ -52,4 +53,5 @@ spec:
           args: {{- include "probity.operatorArgs" . | nindent 12 }}
             - --mark-stopped
           resources: {{ toJson .Values.operator.resources }}
+{{- end }}
 {{- end }}

@@ -1,4 +1,4 @@
-{{- if .Values.operator.enabled }}
+{{- if and .Values.operator.enabled (not (.Values.join).url) }}
 {{- $name := printf "%s-operator" (include "probity.fullname" .) }}
 {{- $global := printf "%s-%s" .Release.Namespace $name }}
 {{- $labels := include "probity.labels" (list . "operator") }}

@@ -21,6 +21,7 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: {{ $kind }}, name: {{ quote
 subjects:
   - {kind: ServiceAccount, name: {{ $fullname }}-coordinator, namespace: {{ quote .root.Release.Namespace }}}
 {{- end }}
+{{- if not (.Values.join).url }}
 apiVersion: v1
 kind: ServiceAccount
 metadata: {{- include "probity.metadata" (list . "coordinator") | nindent 2 }}
@@ -70,3 +71,4 @@ kind: RoleBinding
 metadata: {{- include "probity.metadata" (list . "certificate") | nindent 2 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ include "probity.fullname" . }}-certificate}
 subjects: [{apiGroup: rbac.authorization.k8s.io, kind: Group, name: "system:authenticated"}]
+{{- end }}

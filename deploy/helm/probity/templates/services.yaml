@@ -1,3 +1,4 @@
+{{- if not (.Values.join).url }}
 {{- $own := list . "coordinator" }}
 apiVersion: v1
 kind: Service
@@ -27,4 +28,5 @@ spec:
   publishNotReadyAddresses: true
   selector: {statefulset.kubernetes.io/pod-name: {{ $name }}}
   ports: [{name: https, port: 7600}, {name: grpc, port: 7601}]
+{{- end }}
 {{- end }}
