@@ -37,7 +37,7 @@ jobs:
     needs: [check, system]
     uses: ./.github/workflows/script.yml
     with:
-      script: deploy/release
+      script: deploy/release --image "ghcr.io/$GITHUB_REPOSITORY"
       keep: target/packages
 
   # Only this job may write, so it runs no code of the repository or of its dependencies.
@@ -53,7 +53,7 @@ jobs:
       GH_TOKEN: ${{ github.token }}
       REGISTRY: ghcr.io
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v7
         with:
           name: probity-${{ github.ref_name }}
       - name: Check the packages
@@ -64,6 +64,11 @@ jobs:
             exit 1
           fi
           sha256sum --check --strict SHA256SUMS
+          values=$(tar -xOf "probity-$version.tgz" probity/values.yaml)
+          if ! grep -qxF "  repository: $REGISTRY/${GH_REPO,,}" <<<"$values"; then
+            echo "::error::the chart does not name the image that this job pushes"
+            exit 1
+          fi
           # GitHub renames a file with "~", as in the .deb and the .rpm of a pre-release.
           for file in *~*; do
             [ ! -f "$file" ] || mv "$file" "${file//\~/.}"

@@ -20,7 +20,7 @@ jobs:
       # The tests of faults create namespaces, mounts and cgroups.
       options: --privileged --init --cgroupns=host
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
         with:
           # The rolling upgrade builds the last release from its commit.
           fetch-depth: 0
@@ -34,7 +34,7 @@ jobs:
           rustup component add clippy rustfmt
       - run: ${{ inputs.script }}
       - if: inputs.keep != ''
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v6
         with:
           name: probity-${{ github.ref_name }}
           path: ${{ inputs.keep }}
