@@ -263,4 +263,4 @@ step_cross() {
         tests/support/skip tests/cross "micromamba is not installed"
     fi
 }
-step_kubernetes() { with "" tests/kubernetes/run; }
+step_kubernetes() { with "" tests/kubernetes/run && with "" tests/kubernetes/run three_nodes; }
