@@ -21,15 +21,16 @@ use crate::health::Health;
 use crate::kinds;
 use crate::readings::LastRun;
 use crate::recordings::Recordings;
+use crate::run::memory::RUNS_MAX;
 use crate::run::{ContextConfig, Oddity, ProbeContext, RunInfo, RunResult, excerpt};
 use crate::run_metrics;
 use crate::run_threads::{Lanes, Scheduled};
 use crate::second_look::scheduler::Looks;
 use crate::selfcheck::per_run::HostNetwork;
 
-/// Maximum number of concurrent runs. Further slots count as missed(overloaded). They are not
-/// queued, because their runs would start late.
-const RUNS_MAX: usize = 4_096;
+/// Limits the slots that wait for their start, run, or have an uncollected outcome. Runs have the
+/// lower limit [`RUNS_MAX`], which namespaces share, so only a stalled prober reaches this one.
+const SLOTS_MAX: usize = 4 * RUNS_MAX;
 /// Maximum number of concurrent runs of copies. They do not count towards [`RUNS_MAX`].
 const COPIES_MAX: usize = 2_048;
 /// A copy has three sockets, and copies may use a quarter of the process's file descriptors.
@@ -240,7 +241,7 @@ impl Runs {
             let (active, max, lane) = if slot.is_copy {
                 (&mut self.active_copies, self.copies_max, self.lanes.lane_of_copies())
             } else {
-                (&mut self.active, RUNS_MAX, self.lanes.thread_for(slot.due_us))
+                (&mut self.active, SLOTS_MAX, self.lanes.thread_for(slot.due_us))
             };
             *active += 1;
             let report = Report {

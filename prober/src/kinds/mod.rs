@@ -17,11 +17,11 @@ mod tcp;
 mod udp;
 pub(crate) mod websocket;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use probity_otel::SpanIds;
-use probity_proto::check::CheckName;
 use probity_proto::reason::Class;
 use probity_proto::v1::check_kind::Kind;
 use probity_proto::v1::{AddressFamily, CheckKind, CheckSpec, NetOptions, Reason};
@@ -29,8 +29,9 @@ use probity_rpc::redact::Redactor;
 pub use probity_session::Phase;
 use tokio::time::Instant;
 
-use crate::run::memory::admit_run;
+use crate::run::memory::{admit_run, describe_run_limit};
 pub use crate::run::memory::{is_memory_scarce, runs_max};
+use crate::run::pool::Holder;
 use crate::run::stalls::Stalls;
 use crate::run::{Attempt, Failure, Procedure, oddities, outcome_rules};
 pub use crate::run::{ContextConfig, Hop, ProbeContext, RunInfo, RunResult};
@@ -92,42 +93,25 @@ pub(crate) async fn run_with(
 ) -> RunResult {
     let ids = trace::root_ids();
     let sampling = context.sampler.as_ref().map(|s| (s, s.decide(spec, info, ids.trace)));
-    let start = Instant::now();
-    let deadline = start + Duration::from_micros(spec.timeout_us);
+    let holder = Holder::of_check(info.check);
     let mut scope = RunScope {
         check: info.check,
-        namespace: CheckName::parse(info.check).map_or("", |c| c.namespace),
+        holder: &holder,
         hidden: info.hidden,
         span: (ids, sampling.is_some_and(|(_, decision)| decision.is_sampled)),
         procedure,
     };
-    let mut failed: Vec<RunResult> = Vec::new();
-    let admission = admit_run();
-    let mut result = loop {
-        if let Err(message) = &admission {
-            let (reason, message) = (Reason::Overloaded, message.clone());
-            break RunResult { reason, message, ..RunResult::default() };
+    let admission = admit_run(&context.runs, &holder);
+    let mut result = if admission.is_ok() {
+        tokio::select! {
+            biased;
+            result = attempt_with_retries(context, spec, info, &mut scope) => result,
+            result = wait_for_eviction(&holder) => result,
         }
-        if let Some(task) = runner::Task::of(spec) {
-            break Box::pin(runner::run(context, spec, task, info, scope.span)).await;
-        }
-        let now = Instant::now();
-        let until = match spec.attempt_timeout_us {
-            0 => deadline,
-            us => deadline.min(now + Duration::from_micros(us)),
-        };
-        let mut result = attempt_families(context, spec, scope, until).await;
-        result.offset = now - start;
-        let over = failed.len() >= spec.retries as usize || Instant::now() >= deadline;
-        if over || result.reason.class() != Class::Bad {
-            break result;
-        }
-        failed.push(result);
-        // A retry is likely to fail too, so the target should record it.
-        scope.span.1 = sampling.is_some();
+    } else {
+        overloaded(describe_run_limit(&context.runs))
     };
-    result.attempts = failed.len() as u32 + 1;
-    result.failed = failed;
+    result.attempts = result.failed.len() as u32 + 1;
     result.trace_id = ids.trace;
     result.span_id = ids.span;
     result.sampled = scope.span.1;
@@ -139,6 +123,46 @@ pub(crate) async fn run_with(
     result
 }
 
+async fn attempt_with_retries(
+    context: &ProbeContext,
+    spec: &CheckSpec,
+    info: &RunInfo<'_>,
+    scope: &mut RunScope<'_>,
+) -> RunResult {
+    if let Some(task) = runner::Task::of(spec) {
+        return Box::pin(runner::run(context, spec, task, info, scope.span)).await;
+    }
+    let start = Instant::now();
+    let deadline = start + Duration::from_micros(spec.timeout_us);
+    let mut failed: Vec<RunResult> = Vec::new();
+    loop {
+        let now = Instant::now();
+        let until = match spec.attempt_timeout_us {
+            0 => deadline,
+            us => deadline.min(now + Duration::from_micros(us)),
+        };
+        let mut result = attempt_families(context, spec, *scope, until).await;
+        result.offset = now - start;
+        let over = failed.len() >= spec.retries as usize || Instant::now() >= deadline;
+        if over || result.reason.class() != Class::Bad {
+            result.failed = failed;
+            return result;
+        }
+        failed.push(result);
+        // A retry is likely to fail too, so the target should record it.
+        scope.span.1 = context.sampler.is_some();
+    }
+}
+
+async fn wait_for_eviction(holder: &Holder) -> RunResult {
+    holder.evicted().await;
+    overloaded("cancelled: this prober is full, and this namespace uses most of it".to_owned())
+}
+
+fn overloaded(message: String) -> RunResult {
+    RunResult { reason: Reason::Overloaded, message, ..RunResult::default() }
+}
+
 /// Makes one attempt for a second look. It is not a run, so no metric counts it.
 pub(crate) fn attempt_for_look<'a>(
     context: &'a ProbeContext,
@@ -146,9 +170,16 @@ pub(crate) fn attempt_for_look<'a>(
     check: &'a str,
     (span, deadline): (SpanIds, Instant),
 ) -> BoxFuture<'a, RunResult> {
-    let namespace = CheckName::parse(check).map_or("", |name| name.namespace);
-    let scope = RunScope { check, namespace, hidden: None, span: (span, true), procedure: None };
-    Box::pin(attempt_families(context, spec, scope, deadline))
+    Box::pin(async move {
+        let holder = Holder::of_check(check);
+        let scope =
+            RunScope { check, holder: &holder, hidden: None, span: (span, true), procedure: None };
+        tokio::select! {
+            biased;
+            result = attempt_families(context, spec, scope, deadline) => result,
+            result = wait_for_eviction(&holder) => result,
+        }
+    })
 }
 
 /// Traces the network path to the target of an ICMP check that has just turned bad. The time for
@@ -183,7 +214,7 @@ async fn trace_path(
 #[derive(Clone, Copy)]
 struct RunScope<'r> {
     check: &'r str,
-    namespace: &'r str,
+    holder: &'r Arc<Holder>,
     hidden: Option<&'r Redactor>,
     span: (SpanIds, bool),
     procedure: Option<&'r dyn Procedure>,
@@ -240,7 +271,8 @@ async fn attempt(
     let net = spec.net.as_deref().unwrap_or(&default);
     let start = Instant::now();
     let mut attempt = Attempt::new(context, net, deadline, scope.span);
-    attempt.namespace = scope.namespace;
+    attempt.namespace = &scope.holder.namespace;
+    attempt.holder = scope.holder.clone();
     attempt.secrets = &spec.secrets;
     attempt.family = family;
     attempt.fallback = Fallback::new(scope.check);

@@ -209,7 +209,7 @@ async fn upgrade(
         .max_message_size(bound)
         .max_frame_size(bound)
         .read_buffer_size(READ_BYTES);
-    let stream = Metered::new(stream, attempt.context.bodies.new_reservation());
+    let stream = Metered::new(stream, attempt.new_reservation());
     let socket =
         WebSocketStream::from_partially_read(stream, received, Role::Client, Some(config)).await;
     attempt.phases.begin("transfer");

@@ -1,6 +1,7 @@
 //! One attempt of a run. Each kind of probe adds what it finds to the attempt.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use http::{HeaderName, HeaderValue};
@@ -11,6 +12,7 @@ use probity_rpc::redact::Redactor;
 use probity_session::Phase;
 use tokio::time::Instant;
 
+use super::body_budget::Reservation;
 use super::context::ProbeContext;
 use super::excerpt;
 use super::failure::Failure;
@@ -18,6 +20,7 @@ use super::hop::Hop;
 use super::needs::Needs;
 use super::oddities;
 use super::phases::Phases;
+use super::pool::Holder;
 use super::result::RunResult;
 use super::trail::Trail;
 use super::work::OwnWork;
@@ -39,6 +42,8 @@ pub(crate) struct Attempt<'c> {
     /// The namespace of the probe, which determines the secrets that it may use. Empty for a manual
     /// run.
     pub(crate) namespace: &'c str,
+    /// The run that the attempt's memory counts for.
+    pub(crate) holder: Arc<Holder>,
     /// The secrets that `$(secrets.NAME)` may name.
     pub(crate) secrets: &'c [String],
     /// Whether `minDays` is the default, which shrinks for a certificate with a short lifetime.
@@ -82,6 +87,7 @@ impl<'c> Attempt<'c> {
         Attempt {
             context,
             namespace: "",
+            holder: Arc::default(),
             secrets: &[],
             has_default_days: false,
             net,
@@ -102,6 +108,11 @@ impl<'c> Attempt<'c> {
             hidden: Redactor::default(),
             span,
         }
+    }
+
+    /// Creates an empty reservation in the memory for response bodies.
+    pub(crate) fn new_reservation(&self) -> Reservation {
+        self.context.bodies.new_reservation(&self.holder)
     }
 
     /// The `traceparent` header, which tells the target which trace a request belongs to (W3C Trace

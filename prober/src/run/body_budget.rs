@@ -5,19 +5,20 @@
 //! need a budget: a run uses little other memory, and the number of concurrent runs is limited.
 //!
 //! If a body does not fit into the budget, its run counts as missed, with the reason `overloaded`.
-//! The run is not bad, because the target did nothing wrong.
+//! The run is not bad, because the target did nothing wrong. `pool.rs` chooses that run.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::pin::Pin;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, ready};
 
 use probity_proto::v1::Reason;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::sync::Semaphore;
+use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore};
 
 use super::Failure;
+use super::pool::{Claim, Holder, Pool};
 
 /// The first 64 KiB of each run's response body do not count against the shared memory budget. So
 /// small bodies still fit when a few large bodies have used up the budget. Memory stays bounded,
@@ -31,8 +32,9 @@ pub(crate) const BODIES_BYTES_MAX: u64 = 4_096 * FREE_BYTES;
 /// do not count.
 #[derive(Debug)]
 pub(crate) struct BodyBudget {
-    max: u64,
-    held: AtomicU64,
+    memory: Arc<Pool>,
+    /// Admits one run of each namespace to the queue for `permits`.
+    gates: Mutex<BTreeMap<String, Arc<Semaphore>>>,
     /// Limits how many large bodies are processed at once. The semaphore has one permit per
     /// processor. More permits would not be faster, and would cost more memory for decompression
     /// and parsing.
@@ -43,20 +45,35 @@ impl BodyBudget {
     pub(crate) fn new(max: u64) -> Arc<BodyBudget> {
         let permits = std::thread::available_parallelism().map_or(2, usize::from);
         Arc::new(BodyBudget {
-            max,
-            held: AtomicU64::new(0),
+            memory: Pool::new(max),
+            gates: Mutex::default(),
             permits: Arc::new(Semaphore::new(permits)),
         })
     }
 
     /// How many bytes of the budget are in use.
     pub(crate) fn reserved_bytes(&self) -> u64 {
-        self.held.load(Ordering::Relaxed)
+        self.memory.used()
     }
 
     /// Creates an empty reservation for a run.
-    pub(crate) fn new_reservation(self: &Arc<BodyBudget>) -> Reservation {
-        Reservation { bodies: self.clone(), bytes: 0 }
+    pub(crate) fn new_reservation(&self, holder: &Arc<Holder>) -> Reservation {
+        Reservation { claim: self.memory.new_claim(holder), max: self.memory.max, bytes: 0 }
+    }
+
+    /// Waits until a large body may be processed. Namespaces take turns.
+    pub(crate) async fn wait_for_permit(
+        &self,
+        namespace: &str,
+    ) -> Result<OwnedSemaphorePermit, AcquireError> {
+        let _first_of_namespace = self.gate_of(namespace).acquire_owned().await?;
+        self.permits.clone().acquire_owned().await
+    }
+
+    fn gate_of(&self, namespace: &str) -> Arc<Semaphore> {
+        let mut gates = self.gates.lock().unwrap_or_else(PoisonError::into_inner);
+        gates.retain(|_, gate| Arc::strong_count(gate) > 1);
+        gates.entry(namespace.to_owned()).or_insert_with(|| Arc::new(Semaphore::new(1))).clone()
     }
 }
 
@@ -69,19 +86,19 @@ fn counted_bytes(bytes: u64) -> u64 {
 /// Bytes that a run has reserved. Dropping it releases them.
 #[derive(Debug)]
 pub(crate) struct Reservation {
-    bodies: Arc<BodyBudget>,
+    claim: Claim,
+    max: u64,
     bytes: u64,
 }
 
 impl Reservation {
     /// Reserves more bytes.
     pub(crate) fn reserve(&mut self, bytes: usize) -> Result<(), Failure> {
-        let (bytes, max) = (self.bytes + bytes as u64, self.bodies.max);
+        let (bytes, max) = (self.bytes + bytes as u64, self.max);
         let counted = counted_bytes(bytes) - counted_bytes(self.bytes);
         // A failed reservation leaves the budget unchanged. So if two runs compete for the last
         // free bytes, one of them succeeds.
-        let room = |held: u64| held.checked_add(counted).filter(|held| *held <= max);
-        if self.bodies.held.fetch_update(Ordering::Relaxed, Ordering::Relaxed, room).is_err() {
+        if self.claim.grow(counted).is_err() {
             let free = FREE_BYTES >> 10;
             let message = format!(
                 "the answer bodies of this prober's runs need more than {max} bytes together \
@@ -96,21 +113,13 @@ impl Reservation {
     /// Releases some bytes.
     pub(crate) fn release(&mut self, bytes: usize) {
         let left = self.bytes.saturating_sub(bytes as u64);
-        self.bodies
-            .held
-            .fetch_sub(counted_bytes(self.bytes) - counted_bytes(left), Ordering::Relaxed);
+        self.claim.shrink(counted_bytes(self.bytes) - counted_bytes(left));
         self.bytes = left;
     }
 
     /// Releases all bytes.
     pub(crate) fn release_all(&mut self) {
         self.release(usize::MAX);
-    }
-}
-
-impl Drop for Reservation {
-    fn drop(&mut self) {
-        self.release_all();
     }
 }
 
@@ -184,7 +193,8 @@ mod tests {
     #[test]
     fn reserved_bytes_are_released() {
         let bodies = BodyBudget::new(100);
-        let (mut one, mut other) = (bodies.new_reservation(), bodies.new_reservation());
+        let (mut one, mut other) =
+            (bodies.new_reservation(&Arc::default()), bodies.new_reservation(&Arc::default()));
         assert!(one.reserve(FREE_LEN + 60).is_ok() && other.reserve(FREE_LEN + 40).is_ok());
         let full = other.reserve(1).expect_err("the budget is exhausted");
         assert_eq!((full.reason, bodies.reserved_bytes()), (Reason::Overloaded, 100));
@@ -203,9 +213,9 @@ mod tests {
     #[test]
     fn small_bodies_need_no_budget() {
         let bodies = BodyBudget::new(100);
-        let mut large = bodies.new_reservation();
+        let mut large = bodies.new_reservation(&Arc::default());
         assert!(large.reserve(FREE_LEN + 100).is_ok());
-        let mut small = bodies.new_reservation();
+        let mut small = bodies.new_reservation(&Arc::default());
         assert!(small.reserve(FREE_LEN).is_ok(), "uncounted bytes need no budget");
         assert!(small.reserve(1).is_err());
         assert_eq!(bodies.reserved_bytes(), 100);
@@ -216,7 +226,7 @@ mod tests {
         let (bodies, both) = (BodyBudget::new(100), std::sync::Barrier::new(2));
         let took = || {
             let takes = |_| {
-                let mut part = bodies.new_reservation();
+                let mut part = bodies.new_reservation(&Arc::default());
                 both.wait();
                 let took = part.reserve(FREE_LEN + 100).is_ok();
                 both.wait();
@@ -229,5 +239,21 @@ mod tests {
             (one.join().expect("no panic"), other.join().expect("no panic"))
         });
         assert!(one.iter().zip(&other).all(|(one, other)| one != other));
+    }
+
+    #[tokio::test]
+    async fn namespaces_take_turns_for_large_bodies() {
+        use futures_util::FutureExt;
+        let bodies = BodyBudget::new(100);
+        bodies.permits.forget_permits(usize::MAX);
+        let mut waiting =
+            ["shop", "shop", "shop", "pay"].map(|name| Box::pin(bodies.wait_for_permit(name)));
+        for run in &mut waiting {
+            assert!(run.as_mut().now_or_never().is_none());
+        }
+
+        bodies.permits.add_permits(2);
+
+        assert!(waiting[3].as_mut().now_or_never().is_some());
     }
 }

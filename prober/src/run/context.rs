@@ -10,6 +10,7 @@ use super::body_budget::BodyBudget;
 use super::kind_states::KindStates;
 use super::memory;
 use super::patterns::Patterns;
+use super::pool::Pool;
 use super::sampling::Sampler;
 use crate::net::host_drops::HostDrops;
 use crate::net::resolve::Resolvers;
@@ -31,6 +32,7 @@ pub struct ProbeContext {
     pub(crate) drops: HostDrops,
     pub(crate) bad_checks: BadChecks,
     pub(crate) bodies: Arc<BodyBudget>,
+    pub(crate) runs: Arc<Pool>,
     pub(crate) otel: Otel,
     /// `None` if no traces are exported.
     pub(crate) sampler: Option<Sampler>,
@@ -76,6 +78,7 @@ impl ProbeContext {
             drops: HostDrops::default(),
             bad_checks: BadChecks::default(),
             bodies: memory::body_budget(config.bodies_bytes_max),
+            runs: memory::run_pool(),
             sampler: config.otel.enabled().then(Sampler::from_env),
             otel: config.otel,
             runner: config.runner.map(probity_runner::Client::new),

@@ -28,7 +28,7 @@ impl Attempt<'_> {
         &mut self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Failure> {
-        let permits = self.context.bodies.permits.clone();
+        let bodies = self.context.bodies.clone();
         let until = self.deadline.checked_sub(TIMEOUT_MARGIN).unwrap_or(self.deadline);
         let overloaded = || {
             Failure::new(
@@ -36,11 +36,12 @@ impl Attempt<'_> {
                 "this prober has more large bodies to process than its processors can handle",
             )
         };
-        let (permit, waited) = match permits.clone().try_acquire_owned() {
+        let (permit, waited) = match bodies.permits.clone().try_acquire_owned() {
             Ok(permit) => (permit, false),
             Err(_) => {
                 let from = Instant::now();
-                let permit = timeout_at(until, permits.acquire_owned()).await;
+                let turn = bodies.wait_for_permit(&self.holder.namespace);
+                let permit = timeout_at(until, turn).await;
                 self.phases.exclude_wait(from.elapsed());
                 (permit.map_err(|_| overloaded())?.map_err(|_| overloaded())?, true)
             }
@@ -117,6 +118,7 @@ mod tests {
             detour: None,
             context,
             namespace: "",
+            holder: Default::default(),
             net,
             family: AddressFamily::Any,
             deadline,

@@ -6,11 +6,13 @@
 
 use std::sync::{Arc, LazyLock};
 
-use tokio::sync::{Semaphore, SemaphorePermit};
-
 use super::body_budget::{BODIES_BYTES_MAX, BodyBudget, FREE_BYTES, Reservation};
 use super::failure::Failure;
+use super::pool::{Claim, Full, Holder, Pool};
 
+/// Maximum number of concurrent runs. Additional runs count as missed(overloaded). They are not
+/// queued, because they would start late.
+pub(crate) const RUNS_MAX: usize = 4_096;
 /// Bodies get one part in this many. A growing body is copied, and the allocator returns the old
 /// memory late, so a body can take several times its size.
 const BODIES_DIVISOR: u64 = 8;
@@ -23,7 +25,7 @@ struct Limits {
     memory_bytes: u64,
     bodies: Arc<BodyBudget>,
     runs_max: usize,
-    runs: Semaphore,
+    runs: Arc<Pool>,
 }
 
 /// `None` if the memory is enough for the usual limits.
@@ -35,7 +37,7 @@ static LIMITS: LazyLock<Option<Limits>> = LazyLock::new(|| {
     let bodies = BodyBudget::new(bodies_bytes);
     let decoders = (memory_bytes / BYTES_PER_DECODER).max(1) as usize;
     bodies.permits.forget_permits(bodies.permits.available_permits().saturating_sub(decoders));
-    Some(Limits { memory_bytes, bodies, runs_max, runs: Semaphore::new(runs_max) })
+    Some(Limits { memory_bytes, bodies, runs_max, runs: Pool::new(runs_max as u64) })
 });
 
 fn scarce_memory_bytes() -> Option<u64> {
@@ -60,19 +62,30 @@ pub fn runs_max() -> usize {
     LIMITS.as_ref().map_or(usize::MAX, |limits| limits.runs_max)
 }
 
+/// Returns the pool of concurrent runs.
+pub(crate) fn run_pool() -> Arc<Pool> {
+    LIMITS.as_ref().map_or_else(|| Pool::new(RUNS_MAX as u64), |limits| limits.runs.clone())
+}
+
 /// Counts a run until the result is dropped.
-pub(crate) fn admit_run() -> Result<Option<SemaphorePermit<'static>>, String> {
-    let Some(Limits { memory_bytes, runs_max, runs, .. }) = &*LIMITS else { return Ok(None) };
-    runs.try_acquire().map(Some).map_err(|_| {
-        let mib = memory_bytes >> 20;
-        format!("this prober's memory limit of {mib} MiB allows {runs_max} runs at the same time")
-    })
+pub(crate) fn admit_run(runs: &Arc<Pool>, holder: &Arc<Holder>) -> Result<Claim, Full> {
+    let mut claim = runs.new_claim(holder);
+    claim.grow(1)?;
+    Ok(claim)
+}
+
+/// The message of a run that was not admitted.
+pub(crate) fn describe_run_limit(runs: &Pool) -> String {
+    let limit = match &*LIMITS {
+        Some(limits) => format!("this prober's memory limit of {} MiB", limits.memory_bytes >> 20),
+        None => "this prober".to_owned(),
+    };
+    format!("{limit} allows {} runs at the same time, and this namespace has its share", runs.max)
 }
 
 /// Under a memory limit, reserves what a large body takes as parsed JSON, which can be 100 times
 /// its size. A thread parses one small body at a time, so those need no reservation.
-pub(crate) fn reserve_json(bodies: &Arc<BodyBudget>, body: &[u8]) -> Result<Reservation, Failure> {
-    let mut held = bodies.new_reservation();
+pub(crate) fn reserve_json(mut held: Reservation, body: &[u8]) -> Result<Reservation, Failure> {
     if LIMITS.is_some() && body.len() as u64 > FREE_BYTES {
         held.reserve(probity_resources::json::tree_bytes(body))?;
     }

@@ -19,6 +19,7 @@ pub(crate) mod oddities;
 pub(crate) mod outcome_rules;
 pub(crate) mod patterns;
 pub(crate) mod phases;
+pub(crate) mod pool;
 mod procedure;
 mod result;
 mod sampling;

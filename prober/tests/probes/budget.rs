@@ -159,3 +159,28 @@ async fn pings_between_fragments_do_not_release_memory() {
     assert_reason(&probe_in(&context_with_budget(1_024 * KIB), &spec).await, Reason::Overloaded);
     assert_reason(&probe_in(&context_with_budget(4_096 * KIB), &spec).await, Reason::Good);
 }
+
+#[tokio::test]
+async fn namespace_that_fills_the_budget_gives_way_to_another() {
+    let stalling = serve(|mut stream, _| async move {
+        read_request(&mut stream).await;
+        let head = format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n", 1_000 * KIB);
+        let _ = stream.write_all(&[head.as_bytes(), &vec![b'x'; 560 * KIB]].concat()).await;
+        let _ = stream.read(&mut [0]).await;
+    })
+    .await;
+    let working = answer(ok(&"x".repeat(200 * KIB))).await;
+    let context = context_with_budget(512 * KIB);
+    let of_shop = format!("target: http://{stalling}/\ntimeout: 60s");
+    let of_pay = format!("target: http://{working}/\ntimeout: 60s");
+    let mut shop = Box::pin(probe_of(&context, "shop", &of_shop));
+
+    let lost = loop {
+        tokio::select! {
+            result = &mut shop => break result,
+            result = probe_of(&context, "pay", &of_pay) => assert_reason(&result, Reason::Good),
+        }
+    };
+
+    assert_reason(&lost, Reason::Overloaded);
+}

@@ -215,7 +215,7 @@ impl Rules<'_> {
             rule(&self.module.fail_if_json_not_matches, true),
         ];
         let deadline = attempt.deadline.into_std();
-        let (bodies, text) = (attempt.context.bodies.clone(), answer.body.clone());
+        let (memory, text) = (attempt.new_reservation(), answer.body.clone());
         let check = move || {
             let Answer { body, held: _held, .. } = answer;
             let document = probity_resources::json::parse(&body)
@@ -228,7 +228,7 @@ impl Rules<'_> {
             }
             Ok(())
         };
-        let within_budget = move || reserve_json(&bodies, &text).map(|_tree| check());
+        let within_budget = move || reserve_json(memory, &text).map(|_tree| check());
         let checked = attempt.process_large_body(within_budget).await??;
         checked.map_err(|message| Failure::new(Reason::BodyMismatch, message))
     }

@@ -281,6 +281,7 @@ async fn fetch(outer: &Attempt<'_>, url: &str) -> Result<http::Answer, Failure> 
     let deadline = outer.deadline.checked_sub(TIMEOUT_MARGIN).unwrap_or(outer.deadline);
     let mut attempt = Attempt::new(outer.context, outer.net, deadline, outer.span);
     attempt.family = outer.family;
+    attempt.holder = outer.holder.clone();
     let any_text = Some(body_assertion::Assertion::Contains(String::new()));
     let accept = "application/rdap+json, application/json".to_owned();
     let request = HttpCheck {

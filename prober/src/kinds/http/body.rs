@@ -93,7 +93,7 @@ pub(super) async fn read(
     if announced > max && observer.is_none() {
         return Err(too_large());
     }
-    let mut held = attempt.context.bodies.new_reservation();
+    let mut held = attempt.new_reservation();
     let (mut first, mut rest, mut size) = (Bytes::new(), Vec::new(), 0);
     while let Some(data) = body.chunk(attempt).await? {
         if let Some(observer) = observer.filter(|_| size == 0) {
@@ -136,7 +136,7 @@ pub(super) async fn read(
         Err(Failure { reason: Reason::DecompressedTooLarge, .. })
             if !is_read && max == DECOMPRESSED_BYTES_DEFAULT =>
         {
-            Ok((Bytes::new(), attempt.context.bodies.new_reservation()))
+            Ok((Bytes::new(), attempt.new_reservation()))
         }
         decoded => decoded.map(|(decoded, held)| (decoded.bytes, held)),
     }

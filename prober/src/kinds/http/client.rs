@@ -124,7 +124,7 @@ pub(crate) async fn decompress(
     coding: &str,
     bytes_max: u64,
 ) -> Result<Answer, Failure> {
-    let held = answer.held.unwrap_or_else(|| attempt.context.bodies.new_reservation());
+    let held = answer.held.unwrap_or_else(|| attempt.new_reservation());
     let codings = vec![coding.to_owned()];
     let (decoded, held) = coding::decode(attempt, codings, bytes_max, answer.body, held).await?;
     if decoded.lacks_checksum {

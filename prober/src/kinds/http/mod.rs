@@ -142,10 +142,10 @@ async fn check_body(
         return Ok(answer);
     }
     let (patterns, expect) = (context.patterns.clone(), expect.clone());
-    let bodies = assert::parses_json(&expect).then(|| context.bodies.clone());
+    let memory = assert::parses_json(&expect).then(|| attempt.new_reservation());
     attempt
         .process_large_body(move || {
-            let _tree = bodies.map(|bodies| reserve_json(&bodies, &answer.body)).transpose()?;
+            let _tree = memory.map(|memory| reserve_json(memory, &answer.body)).transpose()?;
             check_page(&patterns, &expect, &answer)?;
             Ok(answer)
         })
@@ -165,10 +165,10 @@ async fn capture_value(
         return capture(&context.patterns, wanted, &answer).map(|value| (value, answer));
     }
     let (patterns, wanted) = (context.patterns.clone(), wanted.clone());
-    let bodies = (!wanted.json_path.is_empty()).then(|| context.bodies.clone());
+    let memory = (!wanted.json_path.is_empty()).then(|| attempt.new_reservation());
     attempt
         .process_large_body(move || {
-            let _tree = bodies.map(|bodies| reserve_json(&bodies, &answer.body)).transpose()?;
+            let _tree = memory.map(|memory| reserve_json(memory, &answer.body)).transpose()?;
             capture(&patterns, &wanted, &answer).map(|value| (value, answer))
         })
         .await?

@@ -93,7 +93,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         let (start, rest) = request::encode(request, spellings);
         (self.unsent, self.writing) = (Buf::chain(start, rest), Writing::Unfinished);
         self.stays_open = false;
-        let mut memory = attempt.context.bodies.new_reservation();
+        let mut memory = attempt.new_reservation();
         let mut parser = HeadParser::default();
         let sent_at = Instant::now();
         self.receive().await?;
