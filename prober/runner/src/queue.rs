@@ -1,6 +1,6 @@
-//! Limits how many runs go on at a time. Checks take turns: the one whose last run began first
-//! is next. In the order of arrival, a long queue could drop the runs of the same check each time.
-//! A planned run passes all drills and trials.
+//! Limits how many runs go on at a time. Namespaces take turns, and so do the checks of each: the
+//! one whose last run began first is next. In the order of arrival, a long queue could drop the
+//! runs of the same check each time. A planned run passes all drills and trials.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -8,6 +8,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 
 const WAITING_MAX: usize = 1000;
+/// A full queue still admits this many planned runs of each namespace, up to twice its size.
+const RESERVED_PER_NAMESPACE: usize = 50;
 /// A check whose last turn is this many turns ago can be forgotten, and is then next.
 const TURNS_KEPT: u64 = 10_000;
 
@@ -21,7 +23,7 @@ struct State {
     free: u32,
     arrivals: u64,
     turns: u64,
-    /// The last turn that a planned run of each check got.
+    /// The last turn that a planned run of each check, and of each namespace, got.
     last_turns: BTreeMap<String, u64>,
     waiting: BTreeMap<Rank, (String, Arc<Notify>)>,
 }
@@ -42,7 +44,7 @@ impl Queue {
     pub(crate) fn join(&self, check: &str, is_extra: bool) -> Option<Ticket<'_>> {
         let mut state = self.lock();
         let waiting_max = if is_extra { WAITING_MAX / 2 } else { WAITING_MAX };
-        if state.waiting.len() >= waiting_max {
+        if state.waiting.len() >= waiting_max && (is_extra || !state.has_reserve(check)) {
             return None;
         }
         state.arrivals += 1;
@@ -59,10 +61,30 @@ impl Queue {
     }
 }
 
+/// The start of a check's name, up to and including the slash.
+fn namespace_of(check: &str) -> &str {
+    check.find('/').map_or("", |slash| &check[..=slash])
+}
+
 impl State {
+    fn has_reserve(&self, check: &str) -> bool {
+        let namespace = namespace_of(check);
+        let own = self.waiting.values().filter(|(other, _)| namespace_of(other) == namespace);
+        own.count() < RESERVED_PER_NAMESPACE && self.waiting.len() < 2 * WAITING_MAX
+    }
+
+    fn next_rank(&self) -> Option<Rank> {
+        let turns = self.waiting.iter().map(|(rank, (check, _))| {
+            let is_extra = rank.0;
+            (is_extra, self.last_turns.get(namespace_of(check)), *rank)
+        });
+        turns.min().map(|(.., rank)| rank)
+    }
+
     fn start_next(&mut self) {
         if self.free > 0
-            && let Some(((is_extra, ..), (check, turn))) = self.waiting.pop_first()
+            && let Some(rank) = self.next_rank()
+            && let Some(((is_extra, ..), (check, turn))) = self.waiting.remove_entry(&rank)
         {
             self.free -= 1;
             turn.notify_one();
@@ -74,6 +96,7 @@ impl State {
 
     fn note_turn(&mut self, check: String) {
         self.turns += 1;
+        self.last_turns.insert(namespace_of(&check).to_owned(), self.turns);
         self.last_turns.insert(check, self.turns);
         if self.turns.is_multiple_of(TURNS_KEPT) {
             self.last_turns.retain(|_, turn| *turn + TURNS_KEPT > self.turns);
@@ -130,5 +153,19 @@ mod tests {
             assert_eq!(check, expected);
             running = Some(ticket);
         }
+    }
+
+    #[test]
+    fn namespace_that_fills_the_queue_delays_another_by_one_run() {
+        let queue = Queue::new(1);
+        let running = queue.join("shop/first", false);
+        let shop =
+            Vec::from_iter((0..2_000).filter_map(|n| queue.join(&format!("shop/{n}"), false)));
+        let pay = queue.join("pay/ledger", false).expect("a reserve");
+
+        drop(running);
+
+        assert_eq!(shop.len(), WAITING_MAX);
+        assert!(!queue.lock().waiting.contains_key(&pay.rank));
     }
 }

@@ -16,7 +16,7 @@ fn start_for(queue: &mut ExtraRuns, seconds: i64) -> Vec<u64> {
 fn ten_thousand_orders_cause_no_burst() {
     for (hosts, expected) in [(1, 30), (10_000, 218)] {
         let mut queue = ExtraRuns::default();
-        (0..10_000).for_each(|id| queue.set(id, order(ExtraNeed::Vote, id % hosts), 0));
+        (0..10_000).for_each(|id| queue.set(id, "shop/web", order(ExtraNeed::Vote, id % hosts), 0));
 
         assert_eq!(start_for(&mut queue, 10).len(), expected, "{hosts} hosts");
     }
@@ -25,9 +25,9 @@ fn ten_thousand_orders_cause_no_burst() {
 #[test]
 fn pending_alert_goes_first_and_a_busy_host_delays_no_other() {
     let mut queue = ExtraRuns::default();
-    (0..100).for_each(|id| queue.set(id, order(ExtraNeed::Vote, 0), 0));
-    queue.set(100, order(ExtraNeed::Pending, 0), 0);
-    queue.set(101, order(ExtraNeed::Vote, 1), 0);
+    (0..100).for_each(|id| queue.set(id, "shop/web", order(ExtraNeed::Vote, 0), 0));
+    queue.set(100, "shop/web", order(ExtraNeed::Pending, 0), 0);
+    queue.set(101, "shop/web", order(ExtraNeed::Vote, 1), 0);
 
     assert_eq!(queue.start(&mut Limiter::default(), 0), [100, 0, 1, 2, 3, 4, 5, 6, 7, 8, 101]);
 }
@@ -35,11 +35,11 @@ fn pending_alert_goes_first_and_a_busy_host_delays_no_other() {
 #[test]
 fn order_is_served_once_or_counted_as_lapsed() {
     let mut queue = ExtraRuns::default();
-    queue.set(1, order(ExtraNeed::Doubt, 0), 0);
+    queue.set(1, "shop/web", order(ExtraNeed::Doubt, 0), 0);
     assert_eq!(queue.start(&mut Limiter::default(), 0), [1]);
 
-    queue.set(1, order(ExtraNeed::Pending, 0), 0);
-    queue.set(2, order(ExtraNeed::Pending, 0), 0);
+    queue.set(1, "shop/web", order(ExtraNeed::Pending, 0), 0);
+    queue.set(2, "shop/web", order(ExtraNeed::Pending, 0), 0);
 
     assert_eq!(queue.start(&mut Limiter::default(), 1_000 * SECOND), [0; 0]);
     assert_eq!((queue.totals(), queue.next_wakeup()), ((1, 1), None));
@@ -107,5 +107,18 @@ fn pause_postpones_extra_runs_but_no_scheduled_run() {
     for (at_s, expected) in [(119, vec![2]), (120, vec![2, 1])] {
         let started = Vec::from_iter(session.due(at_s * SECOND).iter().map(|run| run.assignment));
         assert_eq!(started, expected, "at {at_s} s");
+    }
+}
+
+#[test]
+fn namespaces_take_turns_for_extra_runs() {
+    for hosts in [1, 9_000] {
+        let mut queue = ExtraRuns::default();
+        for id in 0..9_000 {
+            queue.set(id, "shop/web", order(ExtraNeed::Pending, id % hosts), 0);
+        }
+        queue.set(9_000, "pay/web", order(ExtraNeed::Vote, 0), 0);
+
+        assert_eq!(start_for(&mut queue, 1)[..3], [0, 9_000, 1], "{hosts} hosts");
     }
 }

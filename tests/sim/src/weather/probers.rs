@@ -134,7 +134,8 @@ impl<'a> Probers<'a> {
             let prober = &mut self.roster[lane.prober];
             if prober.connection == Connection::Open {
                 let order = state.assignments.get(&number_key(*id)).and_then(pace::order_of);
-                prober.extra_runs.set(*id, order.cloned(), state.now());
+                // The weather has only one namespace.
+                prober.extra_runs.set(*id, "", order.cloned(), state.now());
             }
         }
     }
