@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
-use super::audit_shares::Shares;
+use super::shares::Shares;
 use super::sizes::Sizes;
 use super::window_index::WindowIndex;
 use super::{presence, slots};

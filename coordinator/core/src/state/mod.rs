@@ -1,7 +1,6 @@
 //! The replicated state, which is the same on every coordinator at the same index of the log.
 
 pub mod audit;
-mod audit_shares;
 pub(crate) mod desired_changes;
 pub(crate) mod desired_log;
 pub(crate) mod durations;
@@ -16,6 +15,7 @@ pub(crate) mod presence;
 pub mod requests;
 pub(crate) mod resource_change;
 pub(crate) mod rules;
+pub(crate) mod shares;
 pub(crate) mod sizes;
 pub(crate) mod slos;
 pub(crate) mod slots;
