@@ -11,9 +11,10 @@ const ALERTS_PER_PROBE: usize = 4;
 /// So many failing probes fill the list of episodes.
 const FULL: usize = 500 / ALERTS_PER_PROBE;
 
-/// A probe that rarely runs, in a namespace without routes.
+/// A probe that rarely runs, and matches no route. A full namespace only trims itself, so the
+/// probe shares that of the sites.
 fn other_probe(number: usize) -> Resource {
-    let mut probe = watched(&format!("other/p{number}"), "b", 1, &[]);
+    let mut probe = watched(&format!("other{number}"), "b", 1, &[]);
     if let Some(Spec::Probe(spec)) = &mut probe.spec {
         spec.interval_us = 600 * S as u64;
         let alert = |place| ProbeAlert { name: format!("down{place}"), ..spec.alerts[0].clone() };
@@ -23,9 +24,10 @@ fn other_probe(number: usize) -> Resource {
 }
 
 fn with_other_outages(route: RouteSpec, probes: usize) -> OnCall {
+    let route = RouteSpec { r#match: labels(&[("team", "a")]), ..route };
     let mut on_call = OnCall::new(route, Vec::new());
     on_call.world.put((0..probes).map(other_probe).collect());
-    on_call.broken = (0..probes).map(|number| format!("other/p{number}")).collect();
+    on_call.broken = (0..probes).map(|number| format!("default/other{number}")).collect();
     for _ in 0..100 {
         on_call.world.pass(20 * S);
         on_call.run(1);
@@ -37,7 +39,7 @@ fn with_other_outages(route: RouteSpec, probes: usize) -> OnCall {
 }
 
 fn fail(on_call: &mut OnCall, sites: &[&str], seconds: i64) -> Vec<String> {
-    on_call.broken.retain(|check| check.starts_with("other/"));
+    on_call.broken.retain(|check| check.starts_with("default/other"));
     on_call.broken.extend(sites.iter().map(|site| format!("default/{site}")));
     on_call.run(seconds)
 }
@@ -78,6 +80,6 @@ fn key_that_stays_open_does_not_keep_all_its_episodes() {
     fail(&mut on_call, &["web", "cart"], 20);
 
     let episodes = on_call.world.state.episodes.iter();
-    let ended = episodes.filter(|e| e.namespace == "default" && e.resolved_at_us != 0);
+    let ended = episodes.filter(|e| e.resolved_at_us != 0);
     assert_eq!(ended.count(), 1);
 }

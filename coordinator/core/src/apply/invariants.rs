@@ -407,6 +407,7 @@ fn derived(state: &State, found: &mut Found) {
     state.resources.iter().for_each(|r| index.add_resource(r));
     state.objectives.iter().for_each(|o| index.add_objective(o));
     state.audit.iter().for_each(|a| index.audit.add(a));
+    state.events.iter().for_each(|e| index.events.add_event(e));
     state.game_days.iter().for_each(|d| index.add_game_day(d));
     state.maintenance_windows.iter().for_each(|w| index.windows.add(w));
     found.unless(state.index.same_but_assignments(&index), "R3", || {

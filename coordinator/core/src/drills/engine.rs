@@ -47,8 +47,7 @@ pub(crate) fn advance(state: &mut State) {
         }
     }
     if state.meta().drills_may_begin && has_room(state) {
-        let waiting = state.drills.iter().find(|d| d.run == 0 && d.ended_at_us == 0).cloned();
-        match waiting {
+        match next_waiting(state) {
             Some(drill) => begin(state, drill),
             None => state.meta_mut().drills_may_begin = false,
         }
@@ -58,6 +57,16 @@ pub(crate) fn advance(state: &mut State) {
     let next = runs.chain(schedules).min().unwrap_or_default();
     let goes_on = state.meta().drills_may_begin && has_room(state);
     state.meta_mut().drills_due_at_us = if goes_on { now } else { next };
+}
+
+/// The first waiting drill of the namespace with the fewest running ones.
+fn next_waiting(state: &State) -> Option<DrillRecord> {
+    let mut running: BTreeMap<&str, usize> = BTreeMap::new();
+    for run in state.drill_runs.iter() {
+        *running.entry(state.share_of(&run.namespace)).or_default() += 1;
+    }
+    let waiting = state.drills.iter().filter(|d| d.run == 0 && d.ended_at_us == 0);
+    waiting.min_by_key(|drill| running.get(state.share_of(&drill.namespace)).copied()).cloned()
 }
 
 /// Whether another drill may begin. A copy keeps its share until its rows have arrived and are

@@ -1,4 +1,5 @@
 //! Removes old game days. A scenario that runs often must not push out the results of the others.
+//! The namespace with the most results loses first.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -6,7 +7,7 @@ use std::collections::BTreeMap;
 use probity_proto::v1::*;
 
 use super::{faults, key, lanes};
-use crate::state::State;
+use crate::state::{State, shares};
 
 /// How many game days are usually kept.
 const KEPT: usize = 100;
@@ -25,11 +26,13 @@ pub(super) fn trim(state: &mut State) {
     for day in ended.into_iter().rev() {
         let count =
             counts.entry(day.plan.as_ref().map(|p| (&p.namespace, &p.scenario))).or_insert(0);
-        ranked.push((Reverse(*count), day.ended_at_us, key(day)));
+        let namespace = day.plan.as_ref().map_or("", |plan| plan.namespace.as_str());
+        ranked.push((Reverse(*count), day.ended_at_us, key(day), state.share_of(namespace)));
         *count += 1;
     }
     ranked.sort();
-    for (Reverse(newer), _, old) in ranked {
+    let ranked = ranked.into_iter().map(|(Reverse(newer), _, old, share)| (share, (newer, old)));
+    for (newer, old) in shares::surplus(ranked, 0) {
         if state.game_days.len() <= if newer < OF_SCENARIO { KEPT_MAX } else { KEPT } {
             return;
         }

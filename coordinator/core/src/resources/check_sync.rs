@@ -13,7 +13,7 @@ use probity_proto::v1::*;
 use crate::alerting::conditions::probe_alerts;
 use crate::checks::{self, pace, votes};
 use crate::fleet::{blindness, closing, placement, push, rebalance};
-use crate::state::{State, resource_key};
+use crate::state::{State, resource_key, shares};
 
 /// Maximum number of retired checks, which are the checks of removed targets. Beyond that, the
 /// oldest are deleted, and their counts move to the cluster's account.
@@ -158,11 +158,13 @@ fn retire(state: &mut State, record: CheckRecord) {
     });
     if state.retired_checks.len() > RETIRED_KEPT {
         // Forget many at once, so that the next removals do not have to sort again.
-        let mut all: Vec<(i64, String)> =
-            state.retired_checks.iter().map(|r| (r.gone_at_us, r.check.clone())).collect();
-        all.sort();
-        all.truncate(RETIRED_KEPT / 10);
-        all.into_iter().for_each(|(_, check)| forget_one(state, &check));
+        let mut all = Vec::from_iter(state.retired_checks.iter());
+        all.sort_by_key(|retired| retired.gone_at_us);
+        let kept = all.len() - RETIRED_KEPT / 10;
+        let checks = all.iter().map(|r| (state.share_of(&r.namespace), r.check.clone()));
+        for check in shares::surplus(checks, kept) {
+            forget_one(state, &check);
+        }
     }
 }
 

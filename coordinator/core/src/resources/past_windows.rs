@@ -3,10 +3,10 @@
 use probity_proto::v1::*;
 use prost::Message;
 
-use crate::state::State;
+use crate::state::{State, shares};
 use crate::table::Record;
 
-/// How many windows are kept. The oldest one is removed first.
+/// How many windows are kept. The namespace with the most windows loses its oldest.
 const KEPT: usize = 2_000;
 /// Size limit for saving an ended window, in bytes. Each saved window includes a copy of the names
 /// and labels that select its probes and SLOs. If that copy would exceed the limit, the window is
@@ -30,8 +30,11 @@ pub(super) fn remember(state: &mut State, window: &MaintenanceWindowRecord, end_
         end_us,
         spec: Some(spec),
     });
-    let oldest = state.past_maintenance.iter().next().map(Record::key);
-    if let Some(oldest) = oldest.filter(|_| state.past_maintenance.len() > KEPT) {
-        state.past_maintenance.remove(&oldest);
+    if state.past_maintenance.len() > KEPT {
+        let all = state.past_maintenance.iter().map(|past| (state.share_of(&past.namespace), past));
+        let oldest = shares::surplus(all, KEPT).into_iter().next().map(Record::key);
+        if let Some(oldest) = oldest {
+            state.past_maintenance.remove(&oldest);
+        }
     }
 }

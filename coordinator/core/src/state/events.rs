@@ -2,10 +2,10 @@
 
 use probity_proto::v1::EventRecord;
 
-use super::State;
+use super::{Rule, State};
 use crate::table::{number_key, refill};
 
-/// How many events are kept. The oldest is dropped first.
+/// How many events are kept. The namespace with the most events loses its oldest.
 pub const EVENTS_KEPT: usize = 5_000;
 
 /// Records an event at the current log time.
@@ -32,8 +32,18 @@ pub(crate) fn record_about(
     refill(&mut event.namespace, namespace);
     refill(&mut event.message, &message);
     refill(&mut event.episode, episode);
+    state.index.events.add_event(&event);
     state.events.put(event);
-    if let Some(old) = sequence.checked_sub(EVENTS_KEPT as u64) {
+    if state.follows(Rule::NamespaceShares) {
+        if state.events.len() > EVENTS_KEPT
+            && let Some(old) = state.index.events.take_oldest_of_largest()
+        {
+            state.events.recycle(&number_key(old));
+        }
+    } else if let Some(old) = sequence.checked_sub(EVENTS_KEPT as u64)
+        && let Some(event) = state.events.get(&number_key(old))
+    {
+        state.index.events.remove_event(event);
         state.events.recycle(&number_key(old));
     }
 }
@@ -52,5 +62,21 @@ mod tests {
         }
 
         assert_eq!(state.events.iter().map(|event| event.message.capacity()).max(), Some(5));
+    }
+
+    #[test]
+    fn busy_namespace_loses_its_own_events() {
+        for (version, oldest) in [(5, "shop"), (6, "pay")] {
+            let mut state = State::new();
+            state.meta_mut().version = version;
+            record(&mut state, "alert", "pay", "web", String::new());
+
+            for _ in 0..EVENTS_KEPT {
+                record(&mut state, "alert", "shop", "web", String::new());
+            }
+
+            assert_eq!(state.events.len(), EVENTS_KEPT);
+            assert_eq!(state.events.iter().next().expect("an event").namespace, oldest);
+        }
     }
 }

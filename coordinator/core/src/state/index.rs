@@ -49,6 +49,8 @@ pub(crate) struct Index {
     /// record. Each namespace has one group. Three more groups hold the cluster-wide records: one
     /// for emergency stops of all faults, one for certificate renewals, and one for the rest.
     pub(crate) audit: Shares,
+    /// The events of each namespace.
+    pub(crate) events: Shares,
     /// The most recent time at which a game day started or ended. A late outcome can change the
     /// results of a game day only if its slot was due before this time.
     pub(crate) game_days_until_us: i64,
@@ -109,11 +111,13 @@ impl Index {
             check_alerts_due,
             sizes,
             audit,
+            events,
             game_days_until_us,
             windows,
         } = self;
         (turns, requests, judge, slos_of_probe)
             == (&other.turns, &other.requests, &other.evaluations_due, &other.slos_of_probe)
+            && *events == other.events
             && *objectives_of_probe == other.objectives_of_probe
             && (check_alerts_due, sizes, audit, game_days_until_us, windows)
                 == (

@@ -398,6 +398,11 @@ impl State {
         self.meta().version >= rule.version()
     }
 
+    /// The share of a pool that a namespace uses. Up to command version 5, all use the same one.
+    pub(crate) fn share_of<'a>(&self, namespace: &'a str) -> &'a str {
+        if self.follows(Rule::NamespaceShares) { namespace } else { "" }
+    }
+
     /// Whether the cluster has a command version. It gets one when it is initialised, and no timer
     /// runs before that.
     pub fn has_version(&self) -> bool {
@@ -442,6 +447,9 @@ impl State {
             }
             AuditRecord::TABLE => {
                 self.audit.get(key).into_iter().for_each(|a| self.index.audit.add(a))
+            }
+            EventRecord::TABLE => {
+                self.events.get(key).into_iter().for_each(|e| self.index.events.add_event(e))
             }
             RequestRecord::TABLE => {
                 self.requests.get(key).into_iter().for_each(|r| self.index.add_request(r))

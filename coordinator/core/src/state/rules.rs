@@ -112,6 +112,8 @@ rules! {
     HistoryOutlastsSteps = 6;
     /// The hourly history is kept for over two years instead of 90 days.
     HistoryForYears = 6;
+    /// A full table loses the records of its largest namespace, and namespaces share the drills.
+    NamespaceShares = 6;
     /// A game day whose load crashes cannot pass.
     LoadMustLast = 6;
     /// The checks after the last fault also run after an abort, or are listed as unknown.

@@ -7,6 +7,7 @@ mod losses;
 mod placement;
 mod places;
 mod service_names;
+mod sharing;
 mod spreading;
 mod timelines;
 mod upgrade;

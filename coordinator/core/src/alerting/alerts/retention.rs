@@ -6,7 +6,7 @@ use probity_proto::v1::EpisodeRecord;
 
 use super::failure::HasFailure;
 use super::permit::episodes_mut;
-use crate::state::State;
+use crate::state::{State, shares};
 use crate::table::{Record, pair_prefix};
 
 /// How many episodes are kept.
@@ -15,9 +15,11 @@ const EPISODES_KEPT: usize = 500;
 /// Removes the oldest episodes beyond [`EPISODES_KEPT`]. Episodes that fire, or that a receiver
 /// still has to be told about, stay. A closed incident goes as a whole, or it would shrink.
 /// `spared` has the ids of further episodes that stay.
+///
+/// The largest namespace loses first. Its staying episodes count too, and no other namespace loses
+/// an episode in their place.
 pub(crate) fn trim(state: &mut State, spared: &BTreeSet<String>) {
-    let surplus = state.episodes.len().saturating_sub(EPISODES_KEPT);
-    if surplus == 0 {
+    if state.episodes.len() <= EPISODES_KEPT {
         return;
     }
     let is_done = |e: &&EpisodeRecord| {
@@ -26,22 +28,27 @@ pub(crate) fn trim(state: &mut State, spared: &BTreeSet<String>) {
             && is_settled(state, &e.id)
             && !spared.contains(&e.id)
     };
-    let (mut old, kept): (Vec<_>, Vec<_>) = state.episodes.iter().partition(is_done);
-    old.sort_unstable_by_key(|episode| episode.number);
-    let mut whole = BTreeSet::new();
-    if !old.is_empty() {
-        // For each incident with an episode that stays: whether the incident is open.
-        let mut staying: BTreeMap<u64, bool> = BTreeMap::new();
-        for episode in kept {
-            *staying.entry(episode.incident).or_default() |= !episode.is_over();
-        }
-        old.retain(|episode| staying.get(&episode.incident) != Some(&false));
-        whole.extend(old.iter().take(surplus).map(|episode| episode.incident));
-        whole.retain(|incident| !staying.contains_key(incident));
+    let (done, mut kept): (Vec<_>, Vec<_>) = state.episodes.iter().partition(is_done);
+    if done.is_empty() {
+        return;
     }
-    let gone =
-        old.iter().enumerate().filter(|(at, e)| *at < surplus || whole.contains(&e.incident));
-    for id in gone.map(|(_, episode)| episode.id.clone()).collect::<Vec<_>>() {
+    // For each incident with an episode that stays: whether the incident is open.
+    let mut staying: BTreeMap<u64, bool> = BTreeMap::new();
+    for episode in &kept {
+        *staying.entry(episode.incident).or_default() |= !episode.is_over();
+    }
+    let (mut old, of_closed): (Vec<_>, Vec<_>) =
+        done.into_iter().partition(|episode| staying.get(&episode.incident) != Some(&false));
+    kept.extend(of_closed);
+    old.sort_unstable_by_key(|episode| episode.number);
+    let removable = old.iter().map(|e| (state.share_of(&e.namespace), Some(*e)));
+    let others = kept.iter().map(|e| (state.share_of(&e.namespace), None));
+    let surplus = shares::surplus(removable.chain(others), EPISODES_KEPT);
+    let ids: BTreeSet<&String> = surplus.iter().flatten().map(|e| &e.id).collect();
+    let mut whole: BTreeSet<u64> = surplus.iter().flatten().map(|e| e.incident).collect();
+    whole.retain(|incident| !staying.contains_key(incident));
+    let gone = old.iter().filter(|e| ids.contains(&e.id) || whole.contains(&e.incident));
+    for id in gone.map(|episode| episode.id.clone()).collect::<Vec<_>>() {
         for key in state.outbox.prefix(&pair_prefix(&id)).map(Record::key).collect::<Vec<_>>() {
             state.outbox.remove(&key);
         }

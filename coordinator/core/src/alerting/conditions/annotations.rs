@@ -2,12 +2,10 @@
 //! notification mentions the changes that were made shortly before the failure
 //! ([`crate::alerting`]).
 
-use std::collections::BTreeMap;
-
 use probity_proto::v1::*;
 
 use crate::number_key;
-use crate::state::{State, audit, events};
+use crate::state::{State, audit, events, shares};
 
 /// Maximum number of annotations. When there are more, the namespace with the most annotations
 /// loses its oldest one. So a busy namespace cannot push out the annotations of a quiet one.
@@ -49,20 +47,10 @@ pub(crate) fn add(state: &mut State, command: &Command, op: &Annotate) -> u64 {
     events::record(state, "annotation", &op.namespace, &subject, message);
     state.annotations.put(annotation);
     if state.annotations.len() > ANNOTATIONS_KEPT {
-        remove_oldest_of_largest(state);
+        let all = state.annotations.iter().map(|a| (a.namespace.as_str(), a.sequence));
+        for old in shares::surplus(all, ANNOTATIONS_KEPT) {
+            state.annotations.remove(&number_key(old));
+        }
     }
     sequence
-}
-
-fn remove_oldest_of_largest(state: &mut State) {
-    let mut namespaces: BTreeMap<&str, (usize, u64)> = BTreeMap::new();
-    for annotation in state.annotations.iter() {
-        let first = (0, annotation.sequence);
-        namespaces.entry(&annotation.namespace).or_insert(first).0 += 1;
-    }
-    // If several namespaces have the highest count, the oldest annotation among them is removed.
-    let largest = namespaces.values().max_by_key(|(count, first)| (*count, u64::MAX - *first));
-    if let Some((_, oldest)) = largest.copied() {
-        state.annotations.remove(&number_key(oldest));
-    }
 }

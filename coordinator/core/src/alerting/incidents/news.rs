@@ -10,11 +10,11 @@ use probity_proto::{ResourceKind, key};
 
 pub use crate::alerting::alerts::definitions::probe_of;
 use crate::refusal::refused;
-use crate::state::{State, audit, resource_key};
+use crate::state::{Rule, State, audit, resource_key, shares};
 use crate::table::Record;
 
 /// Maximum number of news items in the cluster. At the limit, a new item replaces the oldest item
-/// of its namespace. If that namespace has no items, the oldest item of the cluster is removed.
+/// of the namespace with the most items.
 pub const NEWS_KEPT: usize = 1_000;
 /// Maximum number of news items in one namespace. A news item is an update about an incident,
 /// written for the public status page.
@@ -115,7 +115,12 @@ fn begin(state: &mut State, op: &PublishNews) -> Result<NewsRecord, Refused> {
         ..NewsRecord::default()
     };
     if own.len() >= NAMESPACE_NEWS_KEPT || state.news.len() >= NEWS_KEPT {
-        let oldest = own.first().copied().or_else(|| state.news.iter().min_by_key(|n| n.at_us));
+        let oldest = if own.len() < NAMESPACE_NEWS_KEPT && state.follows(Rule::NamespaceShares) {
+            let all = state.news.iter().map(|news| (news.namespace.as_str(), news));
+            shares::surplus(all, NEWS_KEPT - 1).first().copied()
+        } else {
+            own.first().copied().or_else(|| state.news.iter().min_by_key(|n| n.at_us))
+        };
         if let Some(key) = oldest.map(Record::key) {
             state.news.remove(&key);
         }

@@ -1,0 +1,32 @@
+//! Namespaces that share the probers and the stored records of one cluster.
+
+use probity_proto::v1::*;
+
+use super::places::*;
+use crate::common::*;
+
+fn tills(count: usize) -> Vec<Resource> {
+    let till =
+        |n| Resource { namespace: "retail".to_owned(), ..site(&format!("n{n}-till"), |_| {}) };
+    (0..count).map(till).collect()
+}
+
+#[test]
+fn alert_storm_keeps_the_past_incident_of_another_namespace() {
+    let mut places = Places::healthy(&["home"], shop());
+    places.fail(&[""]);
+    places.run(60);
+    places.fail(&[]);
+    places.run(900);
+    places.world.is_unchecked = true;
+    places.world.put(tills(520));
+
+    places.set("", "till", Reason::ConnectRefused);
+    for _ in 0..8 {
+        places.step(10 * S);
+    }
+
+    let episodes = &places.world.state.episodes;
+    assert!(episodes.len() > 500, "{} episodes", episodes.len());
+    assert_eq!(episodes.prefix("default/").filter(|e| e.rule == "down").count(), 1);
+}
