@@ -25,6 +25,7 @@ pub mod lineage;
 pub(crate) mod lost_slots;
 mod older_stores;
 pub(crate) mod outliers;
+mod overload_tickets;
 pub mod placement;
 pub(crate) mod prober_health;
 pub mod push;
@@ -50,7 +51,7 @@ use crate::ranking;
 use crate::refusal::refused;
 use crate::state::presence::{
     FLAPS_RESET_US, FORGET_AFTER_US, UNTIL_ANY_RETURNS, eligible, forget_at, keeps_checks,
-    silent_alert_at, stable_at,
+    relieved_at, silent_alert_at, stable_at,
 };
 use crate::state::{Rule, State, events, hosts, invited};
 
@@ -112,7 +113,11 @@ pub(crate) fn apply_due_changes(state: &mut State, before: i64) {
             flapping::on_stable(state, &prober);
         }
         if !prober.alive && passed(forget_at(&prober)) {
-            forget(state, prober);
+            forget(state, prober.clone());
+        }
+        // This comes last, because the steps above store their own copy of the record.
+        if relieved_at(&prober).is_some_and(passed) {
+            overload_tickets::on_relief(state, &prober.name);
         }
     }
     let absent = placed.iter().filter(|name| state.probers.get(name).is_some_and(|p| !p.alive));
@@ -195,6 +200,7 @@ fn drop_record(state: &mut State, name: &str) {
     built_in::resolve(state, BuiltInAlert::ProberSilent { prober: name });
     built_in::resolve(state, BuiltInAlert::ProberSick { prober: name });
     built_in::resolve(state, BuiltInAlert::ProberFlapping { prober: name });
+    built_in::resolve(state, BuiltInAlert::ProberOverloaded { prober: name });
 }
 
 /// Removes a prober for good, on request. Its unreported slots become missed(prober_lost), its

@@ -15,7 +15,7 @@ use probity_proto::v1::*;
 use prost::Message;
 
 use super::last_release::unanswered;
-use super::{blindness, closing, comparison, extra_runs, flapping, standings};
+use super::{blindness, closing, comparison, extra_runs, flapping, overload_tickets, standings};
 use crate::alerting::alerts::observations;
 use crate::alerting::conditions::{firing, probe_alerts};
 use crate::alerting::outages;
@@ -105,8 +105,17 @@ pub(crate) fn accept(
     divert: fn(&mut State, &ReportRow) -> bool,
 ) {
     for row in rows {
-        if next_in_order(state, row) && !divert(state, row) && !count_row(state, row) {
+        if !next_in_order(state, row) || divert(state, row) {
+            continue;
+        }
+        if !count_row(state, row) {
             state.meta_mut().refused_rows += 1;
+            continue;
+        }
+        for (slots, run) in numbered_outcomes(row) {
+            if run.reason() == Reason::Overloaded {
+                overload_tickets::on_slots(state, row, slots);
+            }
         }
     }
 }

@@ -13,6 +13,8 @@ pub(crate) const FORGET_AFTER_US: i64 = 7 * 24 * 3_600 * 1_000_000;
 /// The cluster counts how often each prober drops out and comes back ("flaps"). That count is reset
 /// to zero if the prober stays alive this long.
 pub(crate) const FLAPS_RESET_US: i64 = 600 * 1_000_000;
+/// An overload is over after this long without a new period of missed runs.
+const RELIEF_US: i64 = 600 * 1_000_000;
 /// A special value of `kept_until_us`: the absent prober keeps its checks without a deadline. All
 /// probers get this value when the whole fleet is down, because no prober could take the checks
 /// over. When the first prober comes back, the others get a real deadline.
@@ -38,6 +40,8 @@ pub(crate) fn keeps_checks(prober: &ProberRecord, now: i64) -> bool {
 /// - when its checks move to other probers
 /// - when an alert about its absence fires
 /// - when its record is deleted
+///
+/// Both can also have a time at which their overload is over.
 pub(crate) fn change_times(prober: &ProberRecord) -> impl Iterator<Item = i64> {
     let eligible = prober.alive.then_some(prober.eligible_at_us);
     let kept = (!prober.alive && prober.kept_until_us != UNTIL_ANY_RETURNS)
@@ -47,6 +51,7 @@ pub(crate) fn change_times(prober: &ProberRecord) -> impl Iterator<Item = i64> {
     eligible
         .into_iter()
         .chain(stable_at(prober))
+        .chain(relieved_at(prober))
         .chain(kept)
         .chain(awaited)
         .chain(absent.into_iter().flatten())
@@ -67,4 +72,9 @@ pub(crate) fn stable_at(prober: &ProberRecord) -> Option<i64> {
         return None;
     }
     Some(prober.since_us.saturating_add(FLAPS_RESET_US))
+}
+
+/// When a prober stops counting as overloaded.
+pub(crate) fn relieved_at(prober: &ProberRecord) -> Option<i64> {
+    Some(prober.overload.as_ref()?.period_at_us.saturating_add(RELIEF_US))
 }

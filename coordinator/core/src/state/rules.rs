@@ -114,6 +114,8 @@ rules! {
     HistoryForYears = 6;
     /// A full table loses the records of its largest namespace, and namespaces share the drills.
     NamespaceShares = 6;
+    /// A prober that keeps missing runs because of an overload gets a ticket.
+    OverloadTicket = 6;
     /// A game day whose load crashes cannot pass.
     LoadMustLast = 6;
     /// The checks after the last fault also run after an abort, or are listed as unknown.

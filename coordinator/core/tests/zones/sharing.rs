@@ -30,3 +30,32 @@ fn alert_storm_keeps_the_past_incident_of_another_namespace() {
     assert!(episodes.len() > 500, "{} episodes", episodes.len());
     assert_eq!(episodes.prefix("default/").filter(|e| e.rule == "down").count(), 1);
 }
+
+fn overload_tickets(mut headings: Vec<String>) -> Vec<String> {
+    headings.retain(|heading| heading.contains("is overloaded"));
+    headings
+}
+
+#[test]
+fn lasting_overload_is_one_ticket_that_names_the_namespace() {
+    let mut places = Places::healthy(&["home"], [shop(), tills(20)].concat());
+
+    places.set("", "", Reason::Overloaded);
+    let ticket = "NOTICE: prober home is overloaded: namespace retail has";
+    assert_told(overload_tickets(places.run(120)), &[ticket]);
+
+    places.fail(&[]);
+    assert_told(overload_tickets(places.run(660)), &["RESOLVED"]);
+}
+
+#[test]
+fn one_stall_opens_no_overload_ticket() {
+    let mut places = Places::healthy(&["home"], tills(20));
+
+    places.set("", "", Reason::Overloaded);
+    let mut headings = places.step(300 * S);
+    places.fail(&[]);
+    headings.extend(places.run(60));
+
+    assert_eq!(overload_tickets(headings), NOTHING);
+}

@@ -25,6 +25,8 @@ pub(crate) enum BuiltInAlert<'a> {
     ProberSilent { prober: &'a str },
     /// A prober keeps losing its connection.
     ProberFlapping { prober: &'a str },
+    /// A prober keeps missing runs because it is overloaded.
+    ProberOverloaded { prober: &'a str },
     /// Two processes use the name of one prober.
     ProberCopied { prober: &'a str },
     /// The coordinators run on an old copy of their data.
@@ -71,6 +73,10 @@ impl<'a> BuiltInAlert<'a> {
             }
             Self::ProberFlapping { prober } => {
                 (PROBER_NAMESPACE, Prober(prober), ("flapping", "ProbityProberFlapping"), TICKET)
+            }
+            Self::ProberOverloaded { prober } => {
+                let names = ("overloaded", "ProbityProberOverloaded");
+                (PROBER_NAMESPACE, Prober(prober), names, TICKET)
             }
             Self::ProberCopied { prober } => {
                 (PROBER_NAMESPACE, Prober(prober), ("copied", "ProbityProberCopied"), TICKET)
@@ -203,6 +209,7 @@ pub(crate) fn can_have(namespace: &str, wanted: &Labels) -> bool {
         BuiltInAlert::ProberSick { prober },
         BuiltInAlert::ProberSilent { prober },
         BuiltInAlert::ProberFlapping { prober },
+        BuiltInAlert::ProberOverloaded { prober },
         BuiltInAlert::Blind { namespace },
         BuiltInAlert::ProberCopied { prober },
         BuiltInAlert::WentBack { namespace },

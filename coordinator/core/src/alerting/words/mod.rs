@@ -12,6 +12,7 @@ mod fact;
 mod finding;
 mod group;
 mod mark;
+mod overload;
 mod problem;
 mod since;
 mod uplink;

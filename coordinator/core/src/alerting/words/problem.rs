@@ -10,7 +10,7 @@ use probity_proto::v1::alert_evidence::{
 };
 use probity_proto::v1::*;
 
-use super::{clock, copies, warning, zones};
+use super::{clock, copies, overload, warning, zones};
 use crate::alerting::built_in::blind::lacks_network;
 use crate::alerting::outages::subjects;
 use crate::alerting::{AlertSource, HasSource};
@@ -126,6 +126,7 @@ pub(super) fn describe(
             let mut known = state.iter().flat_map(|state| &state.meta().prober_copies);
             copies::prober_copy(known.find(|copy| copy.prober == name).unwrap_or(first))
         }
+        Some(Problem::ProberOverload(first)) => overload::describe(name, first, state),
         Some(Problem::WentBack(found)) => copies::went_back(found),
         Some(Problem::UncountedZone(notice)) => zones::not_counted(notice),
         Some(Problem::TargetsHeld(TargetsHeld { found, kept })) => format!(
