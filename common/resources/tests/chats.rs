@@ -165,8 +165,7 @@ fn only_the_answer_of_its_service_confirms_a_message() {
 
         assert_eq!(answers.read(status, body), expected, "{format} {body}");
         assert_eq!(answers.read(200, "<html>Log in</html>"), Unconfirmed, "{format}");
-        assert!(answers.is_final(400, "{}"), "{format}");
-        assert!(!answers.is_final(403, "<html>"), "{format}");
-        assert!(!answers.is_final(503, "{}"), "{format}");
+        assert!(answers.is_final(400), "{format}");
+        assert!(!answers.is_final(503), "{format}");
     }
 }

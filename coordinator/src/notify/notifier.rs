@@ -226,6 +226,7 @@ impl Notifier {
         let error = hidden.text(error);
         let is_final = sent.as_ref().is_err_and(|failure| kind.is_final(failure));
         let outcome = |(row, episode): (&OutboxRecord, &EpisodeRecord)| {
+            let is_final = is_final && (kind.answers().is_none() || retries::is_lasting(row));
             let mut partly = false;
             let next_at_us = match &sent {
                 Ok(Accepted { unfinished: Some(settled), .. }) => {

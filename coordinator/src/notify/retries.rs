@@ -27,6 +27,8 @@ const RETRY_MAX_US: i64 = 60 * SECOND_US;
 /// How long the leader keeps trying a recipient that defers a mail which others have got.
 const DEFERRED_FOR_US: i64 = 24 * 3_600 * SECOND_US;
 
+/// A chat gets this many retries, within 15 s, before an error counts as final.
+const QUICK_RETRIES: u32 = 4;
 /// The longest pause after a chat's final error, while the alert is open and after its end.
 /// Pushover and Discord block an address that sends many rejected requests.
 const REFUSED_OPEN_US: i64 = 300 * SECOND_US;
@@ -52,6 +54,12 @@ pub(super) fn after_failure(
     Some(now_us + wait.max(asked_pause(failure).as_micros() as i64))
 }
 
+/// Whether a chat's error has outlasted the quick retries. A proxy can return any status while the
+/// chat restarts: Traefik returns 404.
+pub(super) fn is_lasting(row: &OutboxRecord) -> bool {
+    row.attempts >= QUICK_RETRIES
+}
+
 /// When to try a chat again after a final error. A person can repair it there, unseen by Probity.
 pub(super) fn after_refusal(
     (row, episode): (&OutboxRecord, &EpisodeRecord),
@@ -59,7 +67,7 @@ pub(super) fn after_refusal(
     now_us: i64,
 ) -> Option<i64> {
     let wait_max = if row.resolved { REFUSED_ENDED_US } else { REFUSED_OPEN_US };
-    let wait = (RETRY_MAX_US << row.attempts.min(6)).min(wait_max);
+    let wait = (SECOND_US << row.attempts.min(12)).min(wait_max);
     Some(after_failure((row, episode), failure, now_us)?.max(now_us + wait))
 }
 
@@ -86,4 +94,23 @@ pub(super) fn refresh(
     };
     (habits.needs_refresh && (resolved_at == 0 || now_us < resolved_at + RESEND_RESOLVED_FOR_US))
         .then_some(now_us + wait)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rejecting_chat_is_retried_quickly_and_then_rarely() {
+        for (attempts, is_final, seconds) in
+            [(0, false, 1), (3, false, 8), (4, true, 16), (50, true, 300)]
+        {
+            let row = OutboxRecord { attempts, ..OutboxRecord::default() };
+
+            let next_us = after_refusal((&row, &EpisodeRecord::default()), &Failure::default(), 0);
+
+            assert_eq!(is_lasting(&row), is_final, "{attempts}");
+            assert_eq!(next_us, Some(seconds * SECOND_US), "{attempts}");
+        }
+    }
 }

@@ -57,10 +57,8 @@ impl Answers {
         if self.confirmed.iter().any(shows) { Meaning::Confirmed } else { Meaning::Unconfirmed }
     }
 
-    /// Whether a failure lasts until a person acts. A web page comes from a proxy, and not from the
-    /// service.
-    pub fn is_final(&self, status: u16, text: &str) -> bool {
-        let is_refusal = (200..300).contains(&status) || self.final_statuses.contains(&status);
-        is_refusal && !text.to_ascii_lowercase().contains("<html")
+    /// Whether a failure with this status lasts until a user acts, if it comes from the service.
+    pub fn is_final(&self, status: u16) -> bool {
+        (200..300).contains(&status) || self.final_statuses.contains(&status)
     }
 }

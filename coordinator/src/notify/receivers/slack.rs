@@ -55,7 +55,7 @@ impl Kind for SlackReceiver {
     }
 
     fn is_final(&self, failure: &Failure) -> bool {
-        self.answers().is_some_and(|answers| answers.is_final(failure.status, &failure.text))
+        self.answers().is_some_and(|answers| answers.is_final(failure.status))
     }
 
     fn answers(&self) -> Option<&'static Answers> {

@@ -60,7 +60,7 @@ impl Kind for WebhookReceiver {
     /// In Standard Webhooks, 410 asks the sender to stop. Other codes can mean anything.
     fn is_final(&self, failure: &Failure) -> bool {
         failure.status == 410
-            || self.answers().is_some_and(|answers| answers.is_final(failure.status, &failure.text))
+            || self.answers().is_some_and(|answers| answers.is_final(failure.status))
     }
 
     fn answers(&self) -> Option<&'static Answers> {
