@@ -130,6 +130,12 @@ fn link_stays_whole_in_markdown_and_cannot_hide_its_address() {
 #[test]
 fn pasted_url_loses_what_would_spoil_its_messages() {
     for (pasted, expected) in [
+        ("ntfy.sh/topic?priority=low&x-priority=1&click=a&auth=b", "ntfy.sh/topic?auth=b"),
+        ("gotify.test/message?token=a&priority=0&title=b", "gotify.test/message?token=a"),
+        (
+            "pushover.net/messages.json?token=a&user=b&priority=-2&message=c",
+            "pushover.net/messages.json?token=a&user=b",
+        ),
         ("ntfy.sh/topic/", "ntfy.sh/topic"),
         ("t.me/bot1:x/sendMessage?text=hi&chat_id=@a", "t.me/bot1:x/sendMessage?chat_id=@a"),
         ("discord.com/api/v10/webhooks/1/x?wait=false", "discord.com/api/v10/webhooks/1/x"),
@@ -167,5 +173,18 @@ fn only_the_answer_of_its_service_confirms_a_message() {
         assert_eq!(answers.read(200, "<html>Log in</html>"), Unconfirmed, "{format}");
         assert!(answers.is_final(400), "{format}");
         assert!(!answers.is_final(503), "{format}");
+    }
+}
+
+#[test]
+fn retired_hosts_of_teams_get_a_warning() {
+    for (host, warns) in [
+        ("a.webhook.office.com", true),
+        ("prod-1.westus.logic.azure.com", true),
+        ("a.api.powerplatform.com", false),
+    ] {
+        let chat = Chat::parse(&format!("https://{host}/workflows/x"), None).expect(host);
+
+        assert_eq!(chat.warning().is_some(), warns, "{host}");
     }
 }

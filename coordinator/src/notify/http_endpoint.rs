@@ -87,7 +87,7 @@ impl HttpEndpoint {
         let mut base = self.url.clone();
         if let Some(chat) = self.chat {
             let mut url = parse_url(&base).map_err(Failure::not_taken)?;
-            chat.prepare(&mut url);
+            chat.prepare(&mut url, message.path.strip_prefix('?').unwrap_or_default());
             base = url.into();
         }
         let url = match message.path.strip_prefix('?') {

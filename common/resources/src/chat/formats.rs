@@ -20,7 +20,7 @@ pub struct Format {
     /// Matches if the URL has all its parts.
     pub(super) complete: &'static [&'static str],
     pub(super) via: Via,
-    /// The parameters of a pasted URL that would replace those of each message.
+    /// The parameters that spoil a message, besides those that its templates set.
     pub(super) dropped: &'static [&'static str],
     /// What its answers mean. `None` if the service is not a chat.
     pub answers: Option<Answers>,
@@ -237,7 +237,7 @@ pub static FORMATS: [Format; 13] = [
         recognised: r"^(([^/]*\.)?telegram\.org|t\.me)/|/bot[0-9]+:[^/]+/sendMessage",
         complete: &[r"/bot[^/]+/(?i:sendMessage)\?", "[?&]chat_id=[^&]"],
         via: Via::Webhook(json(20, TELEGRAM)),
-        dropped: &["text", "parse_mode", "entities"],
+        dropped: &["entities"],
         answers: answers(&[Is("ok", "true")], &[Is("ok", "false")], FINAL),
     },
     Format {
@@ -261,7 +261,7 @@ pub static FORMATS: [Format; 13] = [
         recognised: r"^([^/]*\.)?pushover\.net/",
         complete: &[r"/messages\.json\?", "[?&]token=[^&]", "[?&]user=[^&]"],
         via: Via::Webhook(Request { content_type: FORM, ..json(12, PUSHOVER) }),
-        dropped: &["message", "title"],
+        dropped: &[],
         // 429 means that the quota of the month is used up.
         answers: answers(
             &[Is("status", "1")],
@@ -276,7 +276,7 @@ pub static FORMATS: [Format; 13] = [
         recognised: r"^gotify\.|/message\?token=",
         complete: &[r"/message\?", "[?&]token=[^&]"],
         via: Via::Webhook(json(30, GOTIFY)),
-        dropped: &["message", "title"],
+        dropped: &[],
         answers: answers(&[Has("id")], &[Has("error")], FINAL),
     },
     Format {

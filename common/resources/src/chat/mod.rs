@@ -74,7 +74,7 @@ impl Chat {
             let path = url.path().replacen("/api/webhooks/", "/api/v10/webhooks/", 1);
             url.set_path(path.trim_end_matches("/slack"));
         }
-        format.tidy(&mut url);
+        format.tidy(&mut url, format.request().map_or("", |request| request.query));
         Ok(Chat { format, url })
     }
 
@@ -83,6 +83,12 @@ impl Chat {
         if self.url.host_str().is_some_and(|host| host.ends_with("webhook.office.com")) {
             return Some(
                 "the webhooks of Office connectors no longer work: make one with the Workflows app",
+            );
+        }
+        if self.url.host_str().is_some_and(|host| host.ends_with(".logic.azure.com")) {
+            return Some(
+                "Teams workflows on logic.azure.com were retired in November 2025: unless this is \
+                 an Azure Logic App, copy the new URL from the Workflows app",
             );
         }
         let mention = "a page rings in Matrix only if the bot has power level 50 in the room";
@@ -157,10 +163,20 @@ spec:
 }
 
 impl Format {
+    /// Whether a parameter of the URL would compete with the body or the `query` of a message.
+    fn is_reserved(&self, name: &str, query: &str) -> bool {
+        // ntfy also accepts each parameter with this prefix.
+        let name = name.strip_prefix("x-").unwrap_or(name);
+        let body = self.request().map_or("", |request| request.body);
+        self.dropped.contains(&name)
+            || format!("&{query}&{body}").contains(&format!("&{name}="))
+            || body.contains(&format!("\"{name}\":"))
+    }
+
     /// Removes the parts of a pasted URL that would spoil each message.
-    fn tidy(&self, url: &mut Url) {
+    fn tidy(&self, url: &mut Url, query: &str) {
         let is_dropped =
-            |pair: &&str| self.dropped.contains(&pair.split('=').next().unwrap_or(pair));
+            |pair: &&str| self.is_reserved(pair.split('=').next().unwrap_or(pair), query);
         let pairs = url.query().unwrap_or_default().split('&');
         let (dropped, kept): (Vec<_>, Vec<_>) = pairs.partition(is_dropped);
         if !dropped.is_empty() {
@@ -173,9 +189,9 @@ impl Format {
         }
     }
 
-    /// Makes the URL for messages from a stored one.
-    pub fn prepare(&self, url: &mut Url) {
-        self.tidy(url);
+    /// Makes the URL for a message from a stored one. `query` has the parameters of the message.
+    pub fn prepare(&self, url: &mut Url, query: &str) {
+        self.tidy(url, query);
         if self.name == "discord" {
             // Otherwise Discord answers before it has saved the message.
             url.query_pairs_mut().append_pair("wait", "true");
