@@ -249,11 +249,11 @@ async fn ask_registry(
     let domain = Domain::parse(&answer.body)
         .ok_or_else(|| unknown(format!("the answer of {url} is not RDAP")))?;
     let Some(link) = domain.registrar_url().filter(|link| !link.eq_ignore_ascii_case(&url)) else {
-        return Ok(domain.registration(None));
+        return Ok(domain.registration(None, now_s));
     };
     Ok(match fetch(attempt, link).await.ok().and_then(|answer| Domain::parse(&answer.body)) {
-        Some(registrar) => domain.registration(Some(&registrar)),
-        None => known.without_registrar(domain.registration(None), now_s),
+        Some(registrar) => domain.registration(Some(&registrar), now_s),
+        None => known.without_registrar(domain.registration(None, now_s), now_s),
     })
 }
 
@@ -312,7 +312,7 @@ async fn fetch(outer: &Attempt<'_>, url: &str) -> Result<http::Answer, Failure> 
 pub(super) fn fuzz(bytes: &[u8]) {
     if let Some(domain) = Domain::parse(bytes) {
         let _ = domain.registrar_url();
-        let _ = domain.registration(Some(&domain));
+        let _ = domain.registration(Some(&domain), 0);
     }
     if let Ok(list) = serde_json::from_slice::<Registries>(bytes) {
         let _ = list.server_of("shop.test");

@@ -12,6 +12,10 @@ const HOLDS: [&str; 5] =
 /// A registry can renew a domain by itself while its owner has not paid the registrar.
 const GRACE: &str = "auto renew period";
 const PAID_END: &str = "registrar expiration";
+/// An unpaid renewal adds one year. The two records can differ by a few more days.
+const RENEWAL_S: i64 = 370 * 86_400;
+/// The registrar can cancel that renewal for this long.
+const GRACE_S: i64 = 45 * 86_400;
 /// Registries that have RDAP, but are not in IANA's list.
 const UNLISTED: [(&[&str], &str); 6] = [
     (&["io", "me", "sh", "ac"], "https://rdap.identitydigital.services/rdap/"),
@@ -110,17 +114,25 @@ impl Domain {
         name(self).zip(name(other)).is_some_and(|(own, other)| own != other)
     }
 
-    /// Judges the registry's record together with the registrar's. The earliest end counts.
-    pub(super) fn registration(&self, registrar: Option<&Domain>) -> Registration {
+    /// Judges the registry's record together with the registrar's. The paid end counts, or else the
+    /// earlier one. A registrar's earlier date is stale unless an unpaid renewal explains it.
+    pub(super) fn registration(&self, registrar: Option<&Domain>, now_s: i64) -> Registration {
         if let Some(hold) = HOLDS.into_iter().find(|hold| self.has(hold)) {
             return Registration::OnHold(hold);
         }
         let registrar = registrar.filter(|other| !self.is_other_domain(other));
-        let earliest =
-            |action| registrar.into_iter().chain([self]).filter_map(|d| d.date_of(action)).min();
+        let own_end = self.date_of("expiration");
+        let is_stale = |end: Timestamp| {
+            let added_s = own_end.map_or(0, |own| own.as_second() - end.as_second());
+            added_s > RENEWAL_S || added_s > 0 && now_s - end.as_second() > GRACE_S
+        };
+        let earliest = |action| {
+            let ends = registrar.into_iter().chain([self]).filter_map(|d| d.date_of(action));
+            ends.filter(|end| !is_stale(*end)).min()
+        };
         let paid_end = earliest(PAID_END);
         let is_in_grace = self.has(GRACE) || registrar.is_some_and(|own| own.has(GRACE));
-        match paid_end.into_iter().chain(earliest("expiration")).min() {
+        match paid_end.or(earliest("expiration")) {
             None => Registration::Undated,
             Some(end) if paid_end.is_none() && is_in_grace => Registration::InGrace(end),
             Some(end) => Registration::Until(end),
@@ -137,4 +149,40 @@ fn is_same(written: &str, known: &str) -> bool {
 fn parse_time(text: &str) -> Option<Timestamp> {
     let in_utc = || Offset::UTC.to_timestamp(text.parse::<DateTime>().ok()?).ok();
     text.parse().ok().or_else(in_utc).filter(|time| *time > Timestamp::UNIX_EPOCH)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NOW_S: i64 = 1_800_000_000;
+
+    fn day(number: i64) -> Timestamp {
+        Timestamp::from_second(NOW_S + number * 86_400).expect("a time")
+    }
+
+    fn record(action: &str, days: i64) -> Domain {
+        let event = serde_json::json!({"eventAction": action, "eventDate": day(days).to_string()});
+        let body = serde_json::json!({"objectClassName": "domain", "events": [event]});
+        Domain::parse(body.to_string().as_bytes()).expect("a domain")
+    }
+
+    #[test]
+    fn earlier_date_of_a_registrar_counts_only_if_a_renewal_explains_it() {
+        for (registry_days, action, days, expected) in [
+            (360, "expiration", -5, -5),
+            (900, "expiration", -180, 900),
+            (900, PAID_END, -5, 900),
+            (185, PAID_END, -180, 185),
+            (10, PAID_END, 375, 375),
+            (10, "expiration", 375, 10),
+            (-60, "expiration", -60, -60),
+        ] {
+            let registry = record("expiration", registry_days);
+
+            let found = registry.registration(Some(&record(action, days)), NOW_S);
+
+            assert_eq!(found, Registration::Until(day(expected)), "{registry_days}, {days}");
+        }
+    }
 }
