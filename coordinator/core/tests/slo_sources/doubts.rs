@@ -58,6 +58,9 @@ fn impossible_data_open_a_ticket_without_a_rule_and_errors_still_page() {
 
     assert_eq!(open(&world, "no-data")[0].labels["severity"], "ticket");
     assert_eq!(open(&world, "page-1h").len(), 1);
+    let page = probity_core::alerting::words::of(&world.state, open(&world, "page-1h")[0]);
+    assert!(page.summary.contains("the counts cannot be right"), "{}", page.summary);
+    assert!(page.facts.iter().any(|fact| fact.text.contains("too much")));
     live(&mut world, HOUR, &healthy);
     assert!(open(&world, "no-data").is_empty());
 }

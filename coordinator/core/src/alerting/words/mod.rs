@@ -8,6 +8,7 @@
 mod clock;
 mod context;
 pub mod copies;
+mod doubt;
 mod fact;
 mod finding;
 mod group;

@@ -10,7 +10,7 @@ use probity_proto::v1::alert_evidence::{
 };
 use probity_proto::v1::*;
 
-use super::{clock, copies, overload, warning, zones};
+use super::{clock, copies, doubt, overload, warning, zones};
 use crate::alerting::built_in::blind::lacks_network;
 use crate::alerting::outages::subjects;
 use crate::alerting::{AlertSource, HasSource};
@@ -351,7 +351,9 @@ fn burn(
         true => format!("`probity slo explain {} -n {namespace}` shows the numbers", episode.slo),
         false => format!("`probity describe probe {probe} -n {namespace}` shows the failed runs"),
     };
-    let outlook = state.and_then(|state| budget(state, episode, zone)).unwrap_or_default();
+    let doubt = state.and_then(|state| doubt::of(state, episode));
+    let why = if doubt.is_some() && why.is_empty() { IMPOSSIBLE.to_owned() } else { why };
+    let outlook = doubt.or_else(|| budget(state?, episode, zone)).unwrap_or_default();
     Parts { extent, outlook, why, next_step, ..Parts::of_state(&b.service, problem) }
 }
 
