@@ -3,12 +3,17 @@
 //! The SDK returns only a text, so this module finds the status in it. A text that it does not know
 //! leads to a retry. `tests/otlp/exports.py` checks the texts against real servers.
 
+use std::time::Duration;
+
 use opentelemetry_sdk::error::OTelSdkError;
 
 use crate::endpoint::{Endpoint, GRPC_PORT, Protocol};
 
 const HTTP_STATUS: &str = "with status code: ";
 const GRPC_CODE: &str = "with gRPC code: ";
+/// The pause after a gRPC response that can have a `RetryInfo`. The SDK obeys a delay only within
+/// the timeout of one export, and does not pass it on. This is the longest delay that it accepts.
+pub(crate) const THROTTLED_PAUSE: Duration = Duration::from_secs(30);
 
 /// Whether the spans of a failed request are sent again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -17,6 +22,8 @@ pub(crate) enum Retry {
     Soon,
     /// The collector asks for fewer requests.
     Slowly,
+    /// The collector itself has returned `UNAVAILABLE`, which is how gRPC requests a pause.
+    AfterPause,
     /// gRPC has one code for a collector that is short of memory, and for too large a request.
     ForSomeTime,
     /// The OTLP specification forbids a retry.
@@ -24,6 +31,11 @@ pub(crate) enum Retry {
 }
 
 impl Retry {
+    /// Whether the next request must wait for [`THROTTLED_PAUSE`].
+    pub(crate) fn is_throttled(self) -> bool {
+        matches!(self, Retry::AfterPause | Retry::ForSomeTime)
+    }
+
     fn of(error: &str) -> Retry {
         if let Some((_, status)) = error.split_once(HTTP_STATUS) {
             return match status {
@@ -34,6 +46,7 @@ impl Retry {
         }
         // If the connection failed, its error follows the code, and so no word below matches.
         match error.split_once(GRPC_CODE).map_or("", |(_, code)| code) {
+            "Unavailable" => Retry::AfterPause,
             "ResourceExhausted" => Retry::ForSomeTime,
             "Unknown" | "InvalidArgument" | "NotFound" | "AlreadyExists" | "PermissionDenied"
             | "FailedPrecondition" | "Unimplemented" | "Internal" | "Unauthenticated" => {
@@ -108,7 +121,8 @@ mod tests {
             (http, "503", Retry::Soon),
             (http, "429", Retry::Slowly),
             (http, "400", Retry::Never),
-            (grpc, "Unavailable", Retry::Soon),
+            (grpc, "Unavailable", Retry::AfterPause),
+            (grpc, "Unavailable: transport error: tcp connect error", Retry::Soon),
             (grpc, "Unknown: transport error: connection reset", Retry::Soon),
             (grpc, "Unknown", Retry::Never),
             (grpc, "ResourceExhausted", Retry::ForSomeTime),

@@ -24,7 +24,7 @@ use opentelemetry_sdk::metrics::exporter::PushMetricExporter;
 use tokio::sync::oneshot;
 
 use crate::exporters::OtelError;
-use crate::failure::Hints;
+use crate::failure::{Failure, Hints, Retry, THROTTLED_PAUSE};
 use gauges::seconds;
 pub use gauges::{Measured, Reading};
 use group::lock;
@@ -106,17 +106,19 @@ struct Reader<E> {
 impl<E: PushMetricExporter> Reader<E> {
     fn run(self, interval: Duration, flushes: &mpsc::Receiver<oneshot::Sender<()>>) {
         let mut last = Instant::now();
+        let mut pause = Duration::ZERO;
         for number in 1_u64.. {
-            let flush = flushes.recv_timeout(interval.saturating_sub(last.elapsed()));
+            let flush = flushes.recv_timeout(interval.saturating_sub(last.elapsed()).max(pause));
             if matches!(flush, Err(RecvTimeoutError::Disconnected)) {
                 return;
             }
             last = Instant::now();
-            self.export(number.is_multiple_of(EXPORTS_PER_REMOVAL));
+            pause = self.export(number.is_multiple_of(EXPORTS_PER_REMOVAL));
         }
     }
 
-    fn export(&self, ends_removed_checks: bool) {
+    /// Returns the shortest time until the next export.
+    fn export(&self, ends_removed_checks: bool) -> Duration {
         let mut store = lock(&self.store);
         let (providers, names) = (store.providers(), store.check_names());
         // These checks are exported for the last time.
@@ -127,19 +129,23 @@ impl<E: PushMetricExporter> Reader<E> {
         let mut last_runs = last_runs.flat_map(gauges::split);
         let gauges = std::iter::from_fn(|| gauges::next_request(&self.origin, &mut last_runs));
         let providers = providers.into_iter().chain([self.lag_provider.clone()]).chain(gauges);
-        let (mut failures, mut last_error) = (0, None);
+        let (mut failures, mut last_error) = (0, None::<Failure>);
         for request in providers.filter_map(|provider| provider.collect()) {
             match futures_executor::block_on(self.exporter.export(&request)) {
                 Ok(()) => failures = 0,
-                Err(error) => (failures, last_error) = (failures + 1, Some(error)),
+                Err(error) => {
+                    failures += 1;
+                    last_error = Some(self.hints.explain(&error));
+                }
             }
-            if failures == FAILURES_MAX {
+            // `RESOURCE_EXHAUSTED` can also mean that only this request was too large.
+            let must_pause = last_error.as_ref().is_some_and(|e| e.retry == Retry::AfterPause);
+            if failures == FAILURES_MAX || must_pause {
                 break;
             }
         }
-        if let Some(error) = last_error {
-            let error = self.hints.explain(&error).message;
-            tracing::warn!(%error, "could not export metrics");
-        }
+        let Some(failure) = last_error else { return Duration::ZERO };
+        tracing::warn!(error = %failure.message, "could not export metrics");
+        if failure.retry.is_throttled() { THROTTLED_PAUSE } else { Duration::ZERO }
     }
 }

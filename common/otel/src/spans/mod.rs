@@ -15,7 +15,7 @@ use opentelemetry_sdk::trace::{SpanData, SpanExporter};
 use tokio::sync::watch;
 
 use crate::exporters::{OtelError, count, duration, variable};
-use crate::failure::{Failure, Hints, Retry};
+use crate::failure::{Failure, Hints, Retry, THROTTLED_PAUSE};
 pub use backlog::Dropped;
 use backlog::{Backlog, Trace};
 
@@ -33,6 +33,8 @@ pub(crate) struct Settings {
     /// The pause after the first failure. It doubles with each further one, up to `pause_max`.
     pause_min: Duration,
     pause_max: Duration,
+    /// The shortest pause for a collector that throttles over gRPC.
+    throttled_pause: Duration,
     /// How long an answer is retried that can also be final.
     doubt_max: Duration,
 }
@@ -46,6 +48,7 @@ impl Default for Settings {
             delay: Duration::from_secs(5),
             pause_min: Duration::from_secs(1),
             pause_max: Duration::from_secs(10),
+            throttled_pause: THROTTLED_PAUSE,
             doubt_max: Duration::from_secs(300),
         }
     }
@@ -311,12 +314,15 @@ impl<E: SpanExporter> Sender<E> {
     fn next_outage(&self, retry: Retry) -> Option<Outage> {
         let Settings { pause_min, pause_max, doubt_max, .. } = self.shared.settings;
         let pause = self.outage.map_or(pause_min, |outage| (outage.pause * 2).min(pause_max));
+        // The jitter takes up to half of a pause.
+        let throttled = 2 * self.shared.settings.throttled_pause;
         match retry {
             Retry::Soon => Some(Outage { pause, doubted_at: None }),
             Retry::Slowly => Some(Outage { pause: pause_max, doubted_at: None }),
+            Retry::AfterPause => Some(Outage { pause: throttled, doubted_at: None }),
             Retry::ForSomeTime => {
                 let since = self.outage.and_then(|o| o.doubted_at).unwrap_or_else(Instant::now);
-                let outage = Outage { pause: pause_max, doubted_at: Some(since) };
+                let outage = Outage { pause: throttled, doubted_at: Some(since) };
                 (since.elapsed() < doubt_max).then_some(outage)
             }
             Retry::Never => None,

@@ -14,6 +14,7 @@ const QUICK: Settings = Settings {
     delay: Duration::from_millis(1),
     pause_min: Duration::from_millis(1),
     pause_max: Duration::from_millis(4),
+    throttled_pause: Duration::from_millis(2),
     doubt_max: LONG,
 };
 
