@@ -222,14 +222,35 @@ async fn call(client: &reqwest::Client, name: &str, endpoints: &Endpoints) -> Re
     sent.map(|_| ()).map_err(|e| format!("the call failed: {}", cause(&e.without_url())))
 }
 
-/// Checks that working probers run the checks of the switch's namespace, or of all namespaces if
-/// the switch has none. Like the page, the switch tolerates the restart of a prober.
+/// Checks that working probers run the checks of the switch's namespace. Like the page, the switch
+/// tolerates the restart of a prober.
+///
+/// One team must not stop the cluster's switch. So that switch continues while a prober works, and
+/// another namespace with checks is unaffected.
 fn check_probers(state: &State, switch: &HeartbeatConfig) -> Result<(), String> {
-    let is_covered = |namespace: &str| switch.namespace.is_empty() || switch.namespace == namespace;
-    match blindness::paged(state).find(|blind| is_covered(&blind.namespace)) {
-        Some(blind) => Err(format!("Probity is blind for checks of namespace {}", blind.namespace)),
+    let blind: BTreeSet<&str> = blindness::paged(state).map(|b| b.namespace.as_str()).collect();
+    let has_prober = state.probers.iter().any(|prober| prober.alive && !prober.sick);
+    let cause = match switch.namespace.as_str() {
+        "" if has_prober && has_checks_outside(state, &blind) => None,
+        "" => blind.first(),
+        namespace => blind.get(namespace),
+    };
+    match cause {
+        Some(namespace) => Err(format!("Probity is blind for checks of namespace {namespace}")),
         None => Ok(()),
     }
+}
+
+/// Reads only one check of each namespace.
+fn has_checks_outside(state: &State, namespaces: &BTreeSet<&str>) -> bool {
+    let mut after = String::new();
+    while let Some(check) = state.checks.after(&after).next() {
+        if !namespaces.contains(check.namespace.as_str()) {
+            return true;
+        }
+        after = format!("{}{}", key::prefix(&[&check.namespace]), char::MAX);
+    }
+    false
 }
 
 /// A receiver, by its namespace and its name.

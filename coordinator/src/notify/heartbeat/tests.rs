@@ -76,8 +76,7 @@ fn cluster_switch_is_silent_if_every_secret_is_missing() {
     assert!(checked.as_ref().is_err_and(|why| why.contains("\"absent\"")), "{checked:?}");
 }
 
-#[test]
-fn blindness_stops_the_switches_of_its_namespace_and_of_the_cluster() {
+fn state_with_blind_shop() -> State {
     let mut state = State::new();
     state.meta_mut().time_us = 100;
     // The page about `search` is not due yet.
@@ -93,6 +92,24 @@ fn blindness_stops_the_switches_of_its_namespace_and_of_the_cluster() {
         state.blind_checks.put(BlindCheckRecord { check, cause, tell_at_us, ..Default::default() });
         state.blindness.put(BlindnessRecord { namespace, ..Default::default() });
     }
+    state
+}
+
+#[test]
+fn blind_namespace_stops_the_cluster_switch_only_if_no_other_is_monitored() {
+    let mut state = state_with_blind_shop();
+    state.probers.put(ProberRecord { name: "p0".to_owned(), alive: true, ..Default::default() });
+
+    assert!(check_probers(&state, &switch("", "")).is_ok());
+    assert!(check_probers(&state, &switch("shop", "")).is_err());
+
+    state.meta_mut().time_us = 200;
+    assert!(check_probers(&state, &switch("", "")).is_err());
+}
+
+#[test]
+fn blindness_stops_the_switches_of_its_namespace_and_of_the_cluster() {
+    let state = state_with_blind_shop();
     for (namespace, calls) in [("", false), ("shop", false), ("search", true), ("other", true)] {
         let checked = check_probers(&state, &switch(namespace, ""));
         assert_eq!(checked.is_ok(), calls, "{namespace}: {checked:?}");
