@@ -56,9 +56,15 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "A coordinator cannot write its regular backups; `probity status` says why."
+      - alert: ProbityOperatorDown
+        expr: "probity_member_warning{kind='operator-down'} == 1"
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The operator is not ready, so changes in Kubernetes are not applied."
       - alert: ProbityNotificationsStuck
-        expr: "probity_notifications_waiting > 0"
+        expr: "probity_notifications_stuck > 0"
         for: 10m
         labels: {severity: page}
         annotations:
-          summary: "A receiver does not accept notifications, so its alerts do not arrive."
+          summary: "Receiver {{ $labels.namespace }}/{{ $labels.receiver }} does not accept notifications."
