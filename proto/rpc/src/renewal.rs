@@ -36,6 +36,7 @@ pub async fn keep_renewed(
     mut at_once: bool,
     report: impl Fn(Result<&Certified, &str>) + Send,
 ) {
+    let mut clock_pause = CHECK_EVERY;
     loop {
         let now_s = jiff::Timestamp::now().as_second();
         match files.own() {
@@ -47,7 +48,9 @@ pub async fn keep_renewed(
                         report(Ok(&own));
                         if is_due(&files, &own) {
                             report(Err(CLOCK_AHEAD));
-                            tokio::time::sleep(CLOCK_PAUSE_MAX.min(own.lifetime() / 10)).await;
+                            // The coordinators need a moment to adopt a step of all clocks.
+                            clock_pause = CLOCK_PAUSE_MAX.min(clock_pause * 4);
+                            tokio::time::sleep(clock_pause.min(own.lifetime() / 10)).await;
                         }
                     }
                     Err(e) => {
@@ -64,6 +67,7 @@ pub async fn keep_renewed(
                 }
             }
             Ok(own) => {
+                clock_pause = CHECK_EVERY;
                 let wait = u64::try_from(own.renew_at_s() - now_s).unwrap_or(0).max(1);
                 tokio::time::sleep(CHECK_EVERY.min(Duration::from_secs(wait))).await;
             }
