@@ -225,6 +225,7 @@ impl Exchange<'_> {
             headers: parts.headers,
             body: Bytes::new(),
             held: None,
+            redirect_cookies: Vec::new(),
         };
         let observer = self.step.and_then(|step| step.observer);
         if observer.is_some_and(|observer| !observer.on_head(&answer))

@@ -1,8 +1,8 @@
 //! The cookies of a request and its redirects (RFC 6265).
 //!
 //! Many pages set a cookie, redirect to themselves, and answer only when the cookie comes back. The
-//! cookies end with the last redirect: neither the next request of a probe nor the next run gets
-//! them.
+//! cookies end with the last redirect. The next request of a probe gets only those that it
+//! captures, because it may test that a page rejects an anonymous user.
 //!
 //! This module does not use a cookie crate. Those crates also offer long-term storage and a list of
 //! public suffixes, and one short chain of redirects needs neither.
@@ -24,6 +24,8 @@ struct Cookie {
     with_subdomains: bool,
     path: String,
     only_https: bool,
+    /// The `Set-Cookie` header, with its attributes.
+    header: String,
 }
 
 /// The cookies that a chain of redirects has set so far.
@@ -48,6 +50,11 @@ impl Cookies {
             }
         }
         values
+    }
+
+    /// The `Set-Cookie` headers that still apply, the latest first.
+    pub(super) fn into_headers(self) -> Vec<String> {
+        self.0.into_iter().rev().map(|cookie| cookie.header).collect()
     }
 
     /// The header `Cookie` for a URL, if a redirect has set a cookie for it. `own` is the probe's
@@ -105,6 +112,7 @@ fn parse(uri: &Uri, text: &str) -> Option<(Cookie, bool)> {
         with_subdomains: false,
         path: if folder.is_empty() { "/".to_owned() } else { folder.to_owned() },
         only_https: false,
+        header: text.to_owned(),
     };
     let mut is_removed = false;
     let mut has_age = false;

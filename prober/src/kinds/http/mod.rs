@@ -250,7 +250,7 @@ async fn send_with_redirects(
         let answer = connect::exchange(attempt, shared, &uri, &mut draft, Some(step)).await?;
         let Some(location) = step.location_to_follow(&answer) else {
             attempt.fact("http.redirects", seen.len().to_string());
-            return Ok(answer);
+            return Ok(Answer { redirect_cookies: draft.cookies.into_headers(), ..answer });
         };
         if seen.len() as u32 >= step.follow_redirects {
             return Err(Failure::new(
@@ -307,7 +307,12 @@ fn capture(patterns: &Patterns, capture: &Capture, answer: &Answer) -> Result<Va
         vec![(*first).clone()]
     } else if !capture.header.is_empty() {
         let all = answer.headers.get_all(&capture.header).iter();
-        all.map(|value| String::from_utf8_lossy(value.as_bytes()).into()).collect()
+        let mut all: Vec<Value> =
+            all.map(|value| String::from_utf8_lossy(value.as_bytes()).into()).collect();
+        if capture.header.eq_ignore_ascii_case("set-cookie") {
+            all.extend(answer.redirect_cookies.iter().cloned().map(Value::String));
+        }
+        all
     } else {
         vec![Value::Null]
     };

@@ -132,6 +132,8 @@ pub(crate) struct Answer {
     pub(crate) body: Bytes,
     /// The memory reservation of the body.
     pub(crate) held: Option<Reservation>,
+    /// The `Set-Cookie` headers of the redirects that led to this response, for captures.
+    pub(crate) redirect_cookies: Vec<String>,
 }
 
 impl Answer {

@@ -93,6 +93,29 @@ async fn cookies_of_a_redirect_are_sent_back() {
     assert_reasons(&[(get("/visit"), Reason::Good), (get("/loop"), Reason::RedirectLoop)]).await;
 }
 
+#[tokio::test]
+async fn later_request_gets_the_cookie_of_a_redirect_only_by_a_capture() {
+    let a = start_server(|request| match request.split(' ').nth(1).unwrap_or_default() {
+        "/login" => empty_answer("302 Found", "location: /renew\r\nset-cookie: id=old\r\n"),
+        "/renew" => empty_answer("302 Found", "location: /home\r\nset-cookie: id=new; Path=/\r\n"),
+        _ if request.contains("id=new") => ok_with(b"welcome", "set-cookie: lang=de\r\n"),
+        _ => empty_answer("401 Unauthorized", ""),
+    })
+    .await;
+    let login_and = |second: &str| {
+        format!(
+            "http: {{requests: [{{url: 'http://{a}/login', followRedirects: 3, \
+             capture: {{id: {{header: set-cookie, matches: '^id=[^;]+'}}}}}}, \
+             {{url: 'http://{a}/basket', {second}}}]}}"
+        )
+    };
+    assert_reasons(&[
+        (login_and("headers: {Cookie: $(captures.id)}"), Reason::Good),
+        (login_and("expect: {status: [401]}"), Reason::Good),
+    ])
+    .await;
+}
+
 /// A link-local address at which no cloud has a service. The tests use it only in a network
 /// namespace without routes, so that even a broken policy reaches nothing.
 const LINK_LOCAL: &str = "169.254.77.7";
