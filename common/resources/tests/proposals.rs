@@ -45,7 +45,9 @@ fn only_names_in_a_title_are_expected() {
         ("12 new offers", "", "not be empty"),
         ("Council votes on the new bridge", "", "not be empty"),
         ("Down for maintenance", "", ""),
-        (r#"a"} #\ &amp; b"#, "", r#"contain "a\"} #\\ &amp; b""#),
+        (r#"a"} #\ &amp; b"#, "", r#"contain "a\"} #\\ & b""#),
+        ("Baker&#039;s&nbsp; Corner", "", r#"contain "Baker's Corner""#),
+        ("$&#40;secrets.key&#41;", "", r#"contain "secrets.key""#),
         ("$(secrets.key)", "", r#"contain "secrets.key""#),
         ("a\u{1b}b\u{2028}c", "", "not be empty"),
     ] {

@@ -49,7 +49,8 @@ fn shown_text(page: &str) -> String {
     }
 }
 
-fn decoded(html: &str) -> String {
+/// A text of an HTML page as a browser shows it.
+pub(crate) fn decoded(html: &str) -> String {
     one_line(&html_escape::decode_html_entities(html))
 }
 

@@ -47,9 +47,8 @@ static MARKUP: LazyLock<Regex> = LazyLock::new(|| {
     pattern(&format!("(?is){}|<!--.*?(-->|$)|<[^>]*(>|$)", hidden.join("|")))
 });
 /// What stands between the parts of a title.
-static SEPARATOR: LazyLock<Regex> = LazyLock::new(|| {
-    pattern(r"\s(?:[-/~]+|&(?:[nm]dash|[lr]aquo|middot|bull|#\w+);)\s|:+\s|[|｜–—·•»«()\[\]\r\n\t]")
-});
+static SEPARATOR: LazyLock<Regex> =
+    LazyLock::new(|| pattern(r"\s[-/~‹›→−]+\s|:+\s|[|｜–—·•»«()\[\]\r\n\t]"));
 static DATED: LazyLock<Regex> = LazyLock::new(|| {
     pattern(
         r"(?ix) \b( \d\w* | v\d+ | \w*\d{3}\w* | (mon|tues|wednes|thurs|fri|satur|sun)day | today
@@ -121,13 +120,23 @@ pub fn pattern_words(pattern: &str) -> String {
     if let Some(text) = pattern.strip_prefix("(?<contains>)") {
         return format!("{:?}", unescaped(text));
     }
-    let Some(names) = pattern.split("|(?i)<title").next().filter(|names| any_of(names) == pattern)
-    else {
+    let Some(names) = names_of(pattern) else {
         return format!("{pattern:?}");
     };
     let names = names.replace(r"\|", "\0");
     let quote = |name| format!("{:?}", unescaped(name).replace('\0', "|"));
     Vec::from_iter(names.split('|').map(quote)).join(" or ")
+}
+
+/// The alternatives of a pattern that [`any_name`] has made.
+fn names_of(pattern: &str) -> Option<&str> {
+    pattern.split("|(?i)<title").next().filter(|names| any_of(names) == pattern)
+}
+
+/// Whether a pattern stands for `title` or `errorPage`. These fields are stored and sent as
+/// patterns, which probers of all releases can run.
+pub fn is_title_pattern(pattern: &str) -> bool {
+    WRONG_TITLES.contains(&pattern) || names_of(pattern).is_some()
 }
 
 /// The title of an HTML page, as it is written there.
@@ -187,10 +196,11 @@ impl Content {
             return health(text).unwrap_or(Content::Json);
         }
         let Some(title) = TITLE.captures(text) else { return Content::Bytes };
-        if BROKEN.is_match(&title[1]) {
+        let title = html_escape::decode_html_entities(&title[1]).replace('\u{a0}', " ");
+        if BROKEN.is_match(&title) {
             return Content::ErrorPage;
         }
-        Content::Names(names(&title[1]))
+        Content::Names(names(&title))
     }
 
     /// What two answers have in common.
@@ -244,7 +254,9 @@ fn health(text: &str) -> Option<Content> {
 /// headline can stand beside a long name.
 fn names(title: &str) -> Vec<String> {
     let is_common = |part: &str| COMMON_TITLES.iter().any(|word| word.eq_ignore_ascii_case(part));
-    let parts = SEPARATOR.split(title).map(str::trim);
+    let parts = SEPARATOR.split(title);
+    let parts = Vec::from_iter(parts.map(|part| Vec::from_iter(part.split_whitespace()).join(" ")));
+    let parts = parts.iter().map(String::as_str);
     let parts = parts.filter(|part| part.contains(char::is_alphabetic) && !is_common(part));
     let parts: Vec<&str> = parts.take(NAMES_MAX + 1).collect();
     if parts.len() > NAMES_MAX || !parts.iter().all(is_searchable) || !parts.iter().any(is_name) {

@@ -17,7 +17,9 @@ use probity_proto::units::format_duration;
 use serde::{Deserialize, Serialize};
 
 pub use crate::owned_slo::slo_percent;
-pub use content::{Content, is_only_script, page_texts, page_title, pattern_words};
+pub use content::{
+    Content, is_only_script, is_title_pattern, page_texts, page_title, pattern_words,
+};
 pub use editing::{FIRST_LINE, names_in, slo_policy_yaml};
 pub use places::{Vantage, with_present_placement};
 pub use slo_policy::{PROBERS_USUAL, for_zones as slo_policy_for_zones};

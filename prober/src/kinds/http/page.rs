@@ -11,10 +11,12 @@ use encoding_rs::{Encoding, UTF_8, WINDOWS_1252};
 use http::HeaderMap;
 use http::header::{CONTENT_ENCODING, CONTENT_TYPE};
 use memchr::memmem;
+use probity_resources::proposal::{is_title_pattern, page_title};
 use regex::bytes::Regex;
 
 use super::coding;
 use super::http1::list_items;
+use crate::run::excerpt;
 use crate::run::patterns::{is_match, to_utf8};
 
 /// The standard asks for 1,024 bytes, but browsers find a later declaration too.
@@ -115,7 +117,20 @@ impl<'a> Page<'a> {
 
     pub(super) fn matches(&self, pattern: &Regex) -> bool {
         let finds = |body: &[u8]| body != self.bytes && pattern.is_match(body);
-        is_match(pattern, self.bytes) || finds(self.text()) || self.shows(pattern.as_str(), finds)
+        is_match(pattern, self.bytes)
+            || finds(self.text())
+            || self.shows(pattern.as_str(), finds)
+            || self.title_matches(pattern)
+    }
+
+    /// Whether the pattern of `title` or `errorPage` matches the title that a browser shows.
+    fn title_matches(&self, pattern: &Regex) -> bool {
+        if !is_title_pattern(pattern.as_str()) {
+            return false;
+        }
+        let text = String::from_utf8_lossy(self.text());
+        let Some(title) = page_title(&text) else { return false };
+        pattern.is_match(format!("<title>{}</title>", excerpt::decoded(title)).as_bytes())
     }
 
     /// Says why the page may have `wanted` although a search does not find it.
