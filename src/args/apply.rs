@@ -39,6 +39,9 @@ pub(crate) struct ChangeArgs {
     /// Fail if a page is lost, doubtful or late, or if a file names another namespace than -n
     #[arg(long)]
     pub(crate) strict: bool,
+    /// Accept a loss in this change only, as the review prints it, such as probe/NAME; repeatable
+    #[arg(long, value_name = "LOSS", requires = "strict")]
+    pub(crate) accept: Vec<String>,
     /// Delete resources that match --selector but are not in the files
     #[arg(long, requires = "selector")]
     pub(crate) prune: bool,

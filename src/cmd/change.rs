@@ -7,7 +7,8 @@ use probity_rpc::v1::{ApplyReply, ApplyRequest};
 
 use super::apply::{accepted, parser_files, report, selector, send, warn_of_other_namespaces};
 use super::files::read_files;
-use super::{parameters, review_report};
+use super::parameters;
+use super::review_report::{self, ADVICE};
 use crate::api::{Api, request_id};
 use crate::args::{ApplyArgs, ChangeArgs, Output};
 use crate::output::{paint, print_err, print_error, print_lines, print_text};
@@ -91,10 +92,14 @@ async fn read_request(api: &mut Api, args: &ChangeArgs) -> Result<ApplyRequest, 
     }
     let empty = ApplyRequest { default_namespace: api.namespace.clone(), ..Default::default() };
     if args.strict || !values.is_empty() {
-        // An earlier release would ignore these flags.
-        let trial = ApplyRequest { dry_run: true, review: true, ..empty.clone() };
-        if review_of(&send(api, &trial).await?).is_none() {
+        // An earlier release would ignore these flags. Since 0.6.0, this review fails.
+        let accept = vec!["nothing".to_owned()];
+        let trial = ApplyRequest { dry_run: true, review: true, accept, ..empty.clone() };
+        let Some(review) = review_of(&send(api, &trial).await?) else {
             return Err(Fail::no("the server knows neither --set nor --strict: upgrade it"));
+        };
+        if review.passed && !args.accept.is_empty() {
+            return Err(Fail::no("the server does not know --accept: upgrade it"));
         }
     }
     Ok(ApplyRequest {
@@ -103,6 +108,7 @@ async fn read_request(api: &mut Api, args: &ChangeArgs) -> Result<ApplyRequest, 
         prune: args.prune,
         prune_selector: args.selector.as_deref().map(selector).transpose()?.unwrap_or_default(),
         parameters: values,
+        accept: args.accept.clone(),
         ..empty
     })
 }
@@ -119,8 +125,9 @@ fn print_review(reply: &ApplyReply, args: &ChangeArgs, output: Output) {
     let Some(review) = review_of(reply) else { return };
     let mut lines = review_report::lines(&review);
     if args.strict {
-        lines.extend(review_report::way_out(&review).map(Into::into));
-        lines.push(paint(review_report::verdict(&review)).then(format!("  {}", review.summary)));
+        let mut summary = format!("  {}", review.summary);
+        summary.extend(review_report::way_out(&review).map(|flags| format!(" {ADVICE} {flags}")));
+        lines.push(paint(review_report::verdict(&review)).then(summary));
     } else if !review.passed {
         lines.push(format!("warning: {}", review.summary).into());
     }

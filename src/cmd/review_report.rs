@@ -9,11 +9,16 @@ use crate::output::{Line, Table};
 const HEADER: [&str; 4] = ["PROBE", "IF IT", "TODAY", "AFTER THIS CHANGE"];
 /// A comment on a pull request has room for about 65,000 characters.
 const LISTED_MAX: usize = 30;
+/// Introduces the flags of [`way_out`].
+pub(super) const ADVICE: &str = "If that is intended, add:";
 
 fn cells(row: &ReviewRow) -> [String; 4] {
     let mut after = row.after.clone();
     after.extend(row.place.iter().map(|place| format!(" ({place})")));
     after.extend(row.accepted.iter().map(|reason| format!("; accepted: {reason}")));
+    if row.only_warns {
+        after += "; only a warning";
+    }
     [row.title(), row.failure.clone(), row.today.clone(), after]
 }
 
@@ -21,11 +26,10 @@ pub(super) fn verdict(review: &ChangeReview) -> &'static str {
     if review.passed { "PASSED" } else { "FAILED" }
 }
 
-/// How to accept the worst loss.
+/// The flags that accept the losses.
 pub(super) fn way_out(review: &ChangeReview) -> Option<String> {
-    let mode = &review.rows.iter().find(|row| row.loss.is_some() && row.accepted.is_none())?.mode;
-    let line = format!("drill: {{accept: {{{mode}: YOUR REASON}}}}");
-    Some(format!("If you mean it, set `{line}` in the probe, or apply without --strict."))
+    let flags = Vec::from_iter(review.accept.iter().map(|value| format!("--accept {value}")));
+    if flags.is_empty() { None } else { Some(flags.join(" ")) }
 }
 
 /// The differences and the notes. A change without any has no lines.
@@ -52,7 +56,8 @@ pub(super) fn markdown(reply: &ApplyReply, review: Option<&ChangeReview>) -> Str
         let key = change.key.as_ref()?;
         Some(format!("{}/{} {}", key.kind.to_ascii_lowercase(), key.name, change.action))
     });
-    let notes = way_out(review).into_iter().chain(review.notes.clone());
+    let advice = way_out(review).map(|flags| format!("{ADVICE} `{flags}`"));
+    let notes = advice.into_iter().chain(review.notes.clone());
     let mut items = notes.chain(changed).chain(reply.notes.clone());
     text.extend(items.by_ref().take(LISTED_MAX).map(|item| format!("- {}\n", inline(&item))));
     if let more @ 1.. = items.count() {
@@ -64,7 +69,7 @@ pub(super) fn markdown(reply: &ApplyReply, review: Option<&ChangeReview>) -> Str
 /// Keeps simple spans of code. All else stays text, and mentions no user.
 fn inline(text: &str) -> String {
     let is_paired = text.matches('`').count().is_multiple_of(2);
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || " -_.:{}".contains(c);
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || " -_.:/".contains(c);
     let part = |(place, part): (usize, &str)| {
         if is_paired && place % 2 == 1 && !part.is_empty() && part.chars().all(is_plain) {
             format!("`{part}`")

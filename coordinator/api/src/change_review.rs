@@ -1,31 +1,40 @@
 //! Puts the review of a change into words.
+//!
+//! `acceptance` applies `--accept`, and `fields` finds the changes that were not evaluated.
+
+mod acceptance;
+mod fields;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use probity_api::{ChangeReview, PageLoss, ReviewRow};
-use probity_core::review::{
-    Difference, Doubt, Findings, Gap, Loss, Outlook, Subject, Told, Unjudged, Way,
-};
+use probity_core::review::{Difference, Doubt, Findings, Gap, Loss, Outlook, Subject, Told, Way};
 use probity_proto::text::shorten;
 use probity_proto::units::SECOND_US;
 use probity_proto::{ResourceKind, times, zone};
 
-const WAKES_NOBODY: &str = "would no longer wake anybody";
+pub use fields::first_changed_field;
+use fields::{ChangedField, Unverified};
+
+const PAGES_NOBODY: &str = "would no longer page anyone";
 const ROWS_MAX: usize = 200;
 const SUBJECTS_MAX: usize = 20;
 const NAMED_MAX: usize = 3;
 const CELL_CHARS_MAX: usize = 1_000;
 
 /// Describes the findings. Subjects outside `namespace` get the name of theirs. `place_of` finds
-/// the line that has caused a loss.
+/// the line that has caused a loss. `accepted` has the values of `--accept`.
 pub fn describe(
-    findings: &Findings,
+    mut findings: Findings,
     namespace: &str,
-    place_of: impl Fn(&Subject, &Difference) -> Option<String>,
+    accepted: &[String],
+    place_of: impl Fn(&Findings, &Subject, &Difference) -> Option<String>,
 ) -> ChangeReview {
+    let unused = acceptance::apply(&mut findings, namespace, accepted);
+    let findings = &findings;
     let mut all = Vec::from_iter(&findings.differences);
-    all.sort_by_key(|(found, subjects)| (Reverse(failure(found)), &found.way, subjects.first()));
+    all.sort_by_key(|(found, subjects)| (Reverse(found.failure()), &found.way, subjects.first()));
     let row = |(found, subjects): &(&Difference, &BTreeSet<Subject>)| ReviewRow {
         subjects: subjects.iter().take(SUBJECTS_MAX).map(|one| name(one, namespace)).collect(),
         count: subjects.len(),
@@ -38,15 +47,29 @@ pub fn describe(
             Loss::Doubtful => PageLoss::Doubtful,
             Loss::Late => PageLoss::Late,
         }),
+        only_warns: only_warns(found),
         accepted: found.accepted.clone(),
-        place: found.loss.and(subjects.first()).and_then(|first| place_of(first, found)),
+        place: found.loss.and(subjects.first()).and_then(|first| place_of(findings, first, found)),
     };
     let rows: Vec<ReviewRow> = all.iter().take(ROWS_MAX).map(row).collect();
     let mut notes = histories(findings, namespace);
-    notes.extend(findings.unjudged.iter().map(|(what, of)| unjudged(*what, of, namespace)));
+    let unverified = fields::unverified(findings);
+    notes.extend(unverified_notes(&unverified, namespace));
     if all.len() > ROWS_MAX {
         notes.push(format!("{} further differences are not shown.", all.len() - ROWS_MAX));
     }
+    let mut failures = failures(findings, namespace);
+    if !unused.is_empty() {
+        let values = listed(unused.iter().map(|value| shorten(value, CELL_CHARS_MAX)));
+        failures.push(format!("--accept {values} matches no loss of this change: remove it."));
+    }
+    let passed = failures.is_empty();
+    let summary = if passed { reservations(findings, &unverified) } else { failures.join(" ") };
+    ChangeReview { passed, summary, rows, notes, accept: acceptance::advice(findings, namespace) }
+}
+
+/// Why the review fails, the worst reason first.
+fn failures(findings: &Findings, namespace: &str) -> Vec<String> {
     let mut failures =
         Vec::from_iter(findings.shared_tokens.iter().take(NAMED_MAX).map(|(secret, jobs)| {
             let jobs = names(jobs.iter(), namespace);
@@ -55,39 +78,48 @@ pub fn describe(
             )
         }));
     let mut losses: BTreeMap<String, BTreeSet<&Subject>> = BTreeMap::new();
-    for (found, subjects) in &all {
-        if let Some(loss) = failure(found) {
+    for (found, subjects) in &findings.differences {
+        if let Some(loss) = found.failure() {
             losses.entry(effect(loss, found)).or_default().extend(subjects.iter());
         }
     }
     let mut losses = Vec::from_iter(losses);
-    losses.sort_by_key(|(effect, _)| (!effect.starts_with(WAKES_NOBODY), effect.len()));
+    losses.sort_by_key(|(effect, _)| (!effect.starts_with(PAGES_NOBODY), effect.len()));
     failures.extend(
         losses.into_iter().take(NAMED_MAX).map(|(effect, subjects)| {
             format!("{} {effect}.", names(subjects.into_iter(), namespace))
         }),
     );
-    let summary = match failures.first() {
-        Some(_) => failures.join(" "),
-        None if rows.iter().any(|row| row.accepted.is_some()) => {
-            "Each loss is accepted.".to_owned()
-        }
-        None if findings.unjudged.is_empty() => "No page is lost.".to_owned(),
-        None => "No page is lost, as far as a review can judge.".to_owned(),
-    };
-    ChangeReview { passed: failures.is_empty(), summary, rows, notes }
+    failures
 }
 
-fn failure(found: &Difference) -> Option<Loss> {
-    found.loss.filter(|_| found.accepted.is_none())
+/// The summary of a review that passes.
+fn reservations(findings: &Findings, unverified: &Unverified) -> String {
+    let mut all = Vec::new();
+    if findings.differences.keys().any(|found| found.accepted.is_some()) {
+        all.push("Each loss is accepted.".to_owned());
+    }
+    if findings.differences.keys().any(only_warns) {
+        all.push("Some failures would page later or not at all: see the warnings.".to_owned());
+    }
+    match unverified.len() {
+        0 => {}
+        1 => all.push("1 changed field is not verified.".to_owned()),
+        count => all.push(format!("{count} changed fields are not verified.")),
+    }
+    if all.is_empty() { "No page is lost.".to_owned() } else { all.join(" ") }
+}
+
+fn only_warns(found: &Difference) -> bool {
+    found.loss.is_some() && found.accepted.is_none() && found.way.only_warns()
 }
 
 fn effect(loss: Loss, found: &Difference) -> String {
     let effect = match loss {
-        Loss::Lost if found.after.told.iter().all(|told| told.is_ticket) => WAKES_NOBODY,
+        Loss::Lost if found.after.told.iter().all(|told| told.is_ticket) => PAGES_NOBODY,
         Loss::Lost => "would no longer page all of today's receivers",
         Loss::Doubtful => "would no longer be sure to page",
-        Loss::Late => "would page later than `drill.pageWithin`",
+        Loss::Late => "would page too late",
     };
     if matches!(found.way, Way::Down | Way::Burn) {
         return effect.to_owned();
@@ -98,7 +130,7 @@ fn effect(loss: Loss, found: &Difference) -> String {
 fn name(subject: &Subject, usual_namespace: &str) -> String {
     let Subject { kind, namespace, name, target } = subject;
     let mut text =
-        if *kind == ResourceKind::Slo.name() { format!("SLO {name}") } else { name.clone() };
+        if *kind == ResourceKind::Probe.name() { name.clone() } else { format!("{kind} {name}") };
     if !target.is_empty() {
         text += &format!("/{target}");
     }
@@ -123,6 +155,9 @@ fn listed(mut all: impl Iterator<Item = String>) -> String {
 fn way(way: &Way) -> String {
     let text = match way {
         Way::Zone(name) => return format!("fails in {}", zone::shown(name)),
+        Way::Status(status) => return format!("returns {status}"),
+        Way::Muted(percent) => return format!("is down in maintenance ({percent}% of the time)"),
+        Way::WrongContent => "returns wrong content",
         Way::Down => "is down",
         Way::FailedJob => "reports a failure",
         Way::Partial => "fails 1 in 5",
@@ -170,6 +205,7 @@ fn manner(told: &Told, way: &Way) -> String {
         Some(Doubt::Secret(name)) => format!("if the unknown secret {name} exists and is allowed"),
         Some(Doubt::Probers) => "once a prober can run it again".to_owned(),
     };
+    let when = if told.is_escalation { format!("by escalation, {when}") } else { when };
     if told.is_ticket { format!("only as a ticket, {when}") } else { when }
 }
 
@@ -180,6 +216,8 @@ fn gap(gap: &Gap, way: &Way) -> String {
         Gap::NoProber(why) => why.clone(),
         Gap::NotInZone => "it does not run there".to_owned(),
         Gap::Unseen if *way == Way::Partial => "a retry hides the errors".to_owned(),
+        Gap::Unseen if *way == Way::WrongContent => "an assertion is removed".to_owned(),
+        Gap::Muted(name) => format!("the maintenance window {name} mutes it"),
         Gap::Unseen => "the runs count as good".to_owned(),
         Gap::NoAlert if *way == Way::Down => "no `downFor` alert fires".to_owned(),
         Gap::NoAlert => "no alert fires".to_owned(),
@@ -207,18 +245,38 @@ fn histories(findings: &Findings, namespace: &str) -> Vec<String> {
     notes
 }
 
-fn unjudged(what: Unjudged, subjects: &BTreeSet<Subject>, namespace: &str) -> String {
-    let first = subjects.first().map(|one| format!("{} -n {}", one.name, one.namespace));
-    let (part, command) = match what {
-        Unjudged::Request => ("the changed request or expectations of", "drill --quick"),
-        Unjudged::Labels => ("where Alertmanager sends the new labels of", "drill --quick"),
-        Unjudged::Receiver => ("whether messages arrive at", "receiver test"),
-        Unjudged::Query => ("the changed queries of", "slo verify"),
-        Unjudged::Discovery => ("the targets and labels that are discovered for", "describe probe"),
-        Unjudged::Calendar => ("the changed `cron` of", "describe probe"),
-        Unjudged::Maintenance => ("the pages that are muted by the maintenance", "get maintenance"),
-    };
-    let names = names(subjects.iter(), namespace);
-    let first = first.unwrap_or_default();
-    format!("Not judged: {part} {names}. After the change, run `probity {command} {first}`.")
+/// One line for each changed field, then the commands that test such changes.
+fn unverified_notes(all: &Unverified, namespace: &str) -> Vec<String> {
+    let mut notes = Vec::new();
+    let mut tests = BTreeMap::new();
+    for (ChangedField { path, old, new }, subjects) in all.iter().take(ROWS_MAX) {
+        let field = shorten(path.strip_prefix("spec.").unwrap_or(path), CELL_CHARS_MAX);
+        let names = names(subjects.iter(), namespace);
+        notes.push(format!("Not verified: {names}: {field} changes from {old} to {new}"));
+        if let Some(first) = subjects.first()
+            && let Some(command) = test_command(first, path)
+        {
+            tests.entry(command).or_insert(first);
+        }
+    }
+    if all.len() > ROWS_MAX {
+        let more = all.len() - ROWS_MAX;
+        notes.push(format!("Not verified: {more} more fields, which `probity diff` shows."));
+    }
+    for (command, Subject { name, namespace, .. }) in tests {
+        notes.push(format!("After the change, run `probity {command} {name} -n {namespace}`."));
+    }
+    notes
+}
+
+fn test_command(subject: &Subject, path: &str) -> Option<&'static str> {
+    let commands = [
+        (ResourceKind::Probe, "spec.push", "describe probe"),
+        (ResourceKind::Probe, "", "drill --quick"),
+        (ResourceKind::Receiver, "", "receiver test"),
+        (ResourceKind::Slo, "spec.indicator", "slo verify"),
+    ];
+    let mut all = commands.into_iter();
+    let found = all.find(|(kind, start, _)| kind.name() == subject.kind && path.starts_with(start));
+    found.map(|(.., command)| command)
 }

@@ -8,6 +8,8 @@
 //!
 //! A local time that daylight saving time skips or repeats is read as `cron.rs` describes.
 
+use std::ops::Range;
+
 use croner::Cron;
 use jiff::civil::DateTime;
 use jiff::tz::{AmbiguousOffset, TimeZone};
@@ -21,6 +23,8 @@ use crate::calendar::cron::{self, SEARCHED_YEARS};
 /// Maximum number of occurrences of a cron pattern that are examined. If that many windows follow
 /// each other without a pause, the maintenance counts as endless.
 const OCCURRENCES_MAX: usize = 400;
+/// The same for a review. A pattern that matches each minute of a tenth of the year still fits.
+const PERIOD_OCCURRENCES_MAX: usize = 60_000;
 /// Validation of maintenance schedules stops when the parsed files have this many problems.
 const PROBLEMS_MAX: usize = 100;
 /// The most windows that may begin within a day.
@@ -194,6 +198,29 @@ impl Recurring {
 /// `from` are included.
 pub(crate) fn windows(spec: &MaintenanceSpec, from: Timestamp, max: usize) -> Vec<TimeWindow> {
     Recurring::of(spec).map_or_else(|_| Vec::new(), |recurring| recurring.windows(from, max).0)
+}
+
+/// Returns the windows of a recurring maintenance that overlap a period. Windows that touch are
+/// merged. After `PERIOD_OCCURRENCES_MAX` starts, the rest of the period counts as one window.
+pub(crate) fn windows_in(spec: &MaintenanceSpec, period: Range<i64>) -> Vec<TimeWindow> {
+    let Ok(recurring) = Recurring::of(spec) else { return Vec::new() };
+    let first_us = period.start.saturating_sub_unsigned(spec.duration_us);
+    let Ok(first) = Timestamp::from_microsecond(first_us) else { return Vec::new() };
+    let starts = cron::times_after(&recurring.cron, first.to_zoned(recurring.zone.clone()));
+    let starts_us = starts.map(|start| start.as_microsecond()).take_while(|us| *us < period.end);
+    let mut found: Vec<TimeWindow> = Vec::new();
+    for (count, start_us) in starts_us.enumerate() {
+        if count == PERIOD_OCCURRENCES_MAX {
+            found.push(TimeWindow { start_us, end_us: period.end });
+            break;
+        }
+        let end_us = start_us.saturating_add_unsigned(spec.duration_us);
+        match found.last_mut() {
+            Some(before) if start_us <= before.end_us => before.end_us = end_us,
+            Some(_) | None => found.push(TimeWindow { start_us, end_us }),
+        }
+    }
+    found
 }
 
 /// Describes the present or next window of a maintenance that is about to be created: `next: Sun

@@ -34,6 +34,7 @@ impl OperatorService {
         let asked = request.into_inner();
         let caller = admitted.caller.name.clone();
         let namespace = asked.default_namespace.clone();
+        let accepted = asked.accept.clone();
         let (files, bytes) = (asked.files.len(), asked.files.iter().map(|f| f.text.len()).sum());
         let parse = info_span!(target: WORK, "parse", probity.files = files, probity.bytes = bytes);
         let place = self.parsing.begin(&caller, bytes)?;
@@ -48,7 +49,7 @@ impl OperatorService {
         let finish = move || (reviewed.edit(), reviewed.reply());
         let (edit, mut reply) = run_blocking(finish).instrument(answer).await?;
         if let Some(edit) = edit {
-            reply.review_json = self.review_pages(&caller, &namespace, edit).await?;
+            reply.review_json = self.review_pages(&caller, &namespace, edit, accepted).await?;
         }
         Ok(reply)
     }

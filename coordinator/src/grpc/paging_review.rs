@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use probity_api::ChangeReview;
 use probity_coordinator_api::{self as api, TimeSlice, change_review};
-use probity_core::review::{Comparison, Difference, Findings, Gap, Subject};
+use probity_core::review::{Comparison, Difference, Findings, Gap, Parsers, Subject};
 use probity_core::{Key, State};
 use probity_proto::ResourceKind;
 use probity_proto::v1::resource::Spec;
@@ -17,10 +17,12 @@ use tonic::Status;
 
 use super::change_report::key_of;
 use super::service::OperatorService;
+use crate::calendar::maintenance::windows_in;
 
 const REVIEW_TIME_MAX: Duration = Duration::from_secs(60);
 /// How long the forecasts keep a thread before other callers get their turn.
 const TURN: Duration = Duration::from_millis(50);
+const PARSERS: Parsers = Parsers { has_page_within, windows_in };
 
 /// What would change. Unchanged resources are left out.
 #[derive(Default)]
@@ -32,20 +34,28 @@ pub(super) struct Edit {
 }
 
 impl OperatorService {
-    /// Returns the review as JSON.
+    /// Returns the review as JSON. `accepted` has the values of `--accept`.
     pub(super) async fn review_pages(
         &self,
         caller: &str,
         namespace: &str,
         Edit { puts, deletes, sources }: Edit,
+        accepted: Vec<String>,
     ) -> Result<String, Status> {
         let places: Vec<_> = puts.iter().map(key_of).zip(sources).collect();
         let compare =
             async { self.compare(caller, self.prepare(caller, puts, deletes).await?).await };
         let review = match tokio::time::timeout(REVIEW_TIME_MAX, compare).await {
-            Ok(findings) => change_review::describe(&findings?, namespace, |of, found| {
-                place(&places, of, found)
-            }),
+            Ok(findings) => {
+                let findings = findings?;
+                let namespace = namespace.to_owned();
+                let describe = move || {
+                    change_review::describe(findings, &namespace, &accepted, |all, of, found| {
+                        place(&places, all, of, found)
+                    })
+                };
+                self.parsing.run(caller, describe).await.map_err(Status::internal)?
+            }
             Err(_) => ChangeReview {
                 summary: "The review took over a minute: change fewer probes at a time.".to_owned(),
                 ..ChangeReview::default()
@@ -62,7 +72,7 @@ impl OperatorService {
         deletes: Vec<ResourceKey>,
     ) -> Result<Box<Comparison>, Status> {
         let (node, endpoints) = (&self.node, &self.notifier.endpoints);
-        let mut sides = node.query(|state, _| Box::new(Comparison::new(state))).await?;
+        let mut sides = node.query(|state, _| Box::new(Comparison::new(state, PARSERS))).await?;
         for Resource { namespace, name, spec, .. } in &puts {
             if let Some(Spec::Receiver(ReceiverSpec { receiver: Some(receiver), .. })) = spec
                 && let Err(error) = endpoints.check(namespace, receiver).await
@@ -141,20 +151,28 @@ impl OperatorService {
     }
 }
 
-/// The line that has most likely caused a loss: in its receiver, its own resource, or the only
-/// changed route.
+fn has_page_within(probe: &Resource) -> bool {
+    let document = serde_json::from_str::<serde_json::Value>(&probe.document_json);
+    document.is_ok_and(|document| !document["spec"]["drill"]["pageWithin"].is_null())
+}
+
+/// The line that has most likely caused a loss: in its receiver, its maintenance window, its own
+/// resource, or the only changed route.
 fn place(
     places: &[(ResourceKey, ParsedResource)],
+    findings: &Findings,
     subject: &Subject,
     found: &Difference,
 ) -> Option<String> {
+    let edited = change_review::first_changed_field(findings, subject);
     let own = |path| (subject.kind, &subject.name, path);
     let (kind, name, path) = match &found.after.gap {
         Some(Gap::NotWatched) => own("spec.targets"),
         Some(Gap::BrokenReceiver(name, _)) => (ResourceKind::Receiver.name(), name, "spec"),
         Some(Gap::NoProber(_) | Gap::NotInZone) => own("spec.placement"),
+        Some(Gap::Muted(name)) => (ResourceKind::Maintenance.name(), name, "spec.schedule"),
         Some(Gap::NoAlert) => own("spec.alerts"),
-        Some(Gap::NoRoute(_) | Gap::Unseen) | None => own("metadata"),
+        Some(Gap::NoRoute(_) | Gap::Unseen) | None => own(edited.as_deref().unwrap_or("metadata")),
     };
     let near = || places.iter().filter(|(key, _)| key.namespace == subject.namespace);
     let only_route = || {

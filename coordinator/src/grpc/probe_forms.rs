@@ -62,7 +62,8 @@ impl OperatorService {
             let route = self.find(ResourceKind::Route, &namespace, &receiver).await?;
             let deletes = route.iter().chain([&stored]).map(key_of).collect();
             let edit = Edit { deletes, ..Edit::default() };
-            let review_json = self.review_pages(&admitted.caller.name, &namespace, edit).await?;
+            let review_json =
+                self.review_pages(&admitted.caller.name, &namespace, edit, Vec::new()).await?;
             return Ok(ApplyReply { review_json, ..ApplyReply::default() });
         }
         let probe = self.parse_one(&admitted, KIND, &namespace, &definition).await?;

@@ -95,7 +95,7 @@ impl Change for EditReview {
         let asked = ReviewEditRequest { namespace, definition, receiver };
         let reply = on_leader!(on.review_edit(asked, by)).await?;
         drafts::parse::refuse_problems(&reply.problems)?;
-        let ChangeReview { passed, summary, rows, notes } =
+        let ChangeReview { passed, summary, rows, notes, .. } =
             serde_json::from_str(&reply.review_json).unwrap_or_default();
         let line = |row: &ReviewRow| {
             format!("If {} {}: {}. Until now: {}.", row.title(), row.failure, row.after, row.today)

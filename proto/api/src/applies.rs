@@ -25,14 +25,17 @@ pub struct AcceptedChange {
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ChangeReview {
-    /// Whether the review is complete, and each loss is accepted.
+    /// Whether the review is complete, and each loss is accepted or only warns.
     pub passed: bool,
     /// The result in one sentence.
     pub summary: String,
     /// The differences, the worst first. At most 200.
     pub rows: Vec<ReviewRow>,
-    /// What the review cannot judge, and the history that would end.
+    /// The changed fields that are not verified, and the history that would end.
     pub notes: Vec<String>,
+    /// The values of `--accept` that would accept the remaining losses.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub accept: Vec<String>,
 }
 
 /// One difference, for all probes or SLOs that have it.
@@ -54,7 +57,10 @@ pub struct ReviewRow {
     /// Set if a page gets worse.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub loss: Option<PageLoss>,
-    /// The reason with which the probe accepts the loss.
+    /// Whether the loss is a warning, which does not fail the review.
+    #[serde(default)]
+    pub only_warns: bool,
+    /// The reason with which the probe accepts the loss, or `--accept`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub accepted: Option<String>,
     /// The likely cause of a loss, as `FILE:LINE`.
@@ -79,7 +85,7 @@ words! {
         Lost = "lost",
         /// It may not come.
         Doubtful = "doubtful",
-        /// It comes later than today, and later than `pageWithin`.
+        /// It comes later than today, by more than the probe allows.
         Late = "late",
     }
 }

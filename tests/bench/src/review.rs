@@ -73,7 +73,7 @@ pub(crate) async fn run(probity: &Path, probes: usize) -> Result<(), Error> {
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
             let said = review.await??;
-            if !String::from_utf8_lossy(&said.stdout).contains("would no longer wake anybody") {
+            if !String::from_utf8_lossy(&said.stdout).contains("would no longer page anyone") {
                 return Err(format!("the review has missed the lost page: {said:?}").into());
             }
             table.push(vec![

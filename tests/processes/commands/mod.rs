@@ -5,5 +5,6 @@ mod bad_input;
 mod conventions;
 mod first_release;
 mod moving_over;
+mod review_edits;
 mod reviews;
 mod round_trip;

@@ -71,7 +71,7 @@ fn strict_review_stops_only_the_edits_that_lose_a_page() {
     }
     let lost = FILES.replace(EDITS[0].0, "");
     let plain = apply(&lost, "--dry-run");
-    assert!(plain.code == 0 && plain.err.contains("no longer wake anybody"), "{plain:?}");
+    assert!(plain.code == 0 && plain.err.contains("no longer page anyone"), "{plain:?}");
     assert!(apply(&lost, "--strict -o markdown").out.starts_with("**FAILED** shop would"));
     assert_eq!(run("get probe shop -n staging --export").out, exported, "--strict has applied it");
     assert!(exported.contains(&site.to_string()) && !exported.contains("staging"), "{exported}");
@@ -96,8 +96,14 @@ fn review_knows_the_failures_and_the_tokens_of_jobs() {
 
     for (text, namespace, code, words) in [
         (job.replace("1m}", "2m}"), "live", 0, "No page is lost."),
-        (job.replace("1m}", "3h}"), "live", 1, "if it reports a failure"),
-        (job.replace("every: 7d", "cron: 0 2 1 * *, timeZone: UTC"), "live", 0, "changed `cron`"),
+        (job.replace("1m}", "3h}"), "live", 1, "would page too late"),
+        (
+            job.replace("every: 7d", "cron: 0 2 1 * *, timeZone: UTC"),
+            "live",
+            0,
+            "push.cron changes",
+        ),
+        (job.replace("1m}", "3h}").replace("7d", "6d"), "live", 1, "if it reports a failure"),
         (job.clone(), "staging", 1, "would share the token t"),
     ] {
         let ran = apply(&text, &format!("--dry-run --strict -n {namespace}"));

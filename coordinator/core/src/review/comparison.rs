@@ -7,24 +7,26 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use probity_proto::ResourceKind as Kind;
 use probity_proto::drill_mode::PAGE_WITHIN_US;
-use probity_proto::lower;
 use probity_proto::receiver_kind::Audience;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
+use prost::Message;
 
-use super::findings::{Findings, Subject, Unjudged};
-use super::outlook::{Doubt, Way};
-use super::side::{Outlooks, Side};
+use super::assertions;
+use super::findings::{Findings, Goals, Subject};
+use super::muting::{Calendar, Schedule, WindowsIn};
+use super::outlook::{Deadline, Doubt, Gap, Way};
+use super::side::{Outlooks, Side, page_within_us};
 use super::tokens::Tokens;
 use crate::alerting::reach::{Answers, ReceiverReach};
 use crate::alerting::routes;
 use crate::checks::{self, older_documents, zones::record};
 use crate::drills::foresight::Foresight;
 use crate::resources::objective_sync::{self, Names};
+use crate::slo;
 use crate::state::resource_change::resource_key_of;
 use crate::state::{State, resource_key, slos};
 use crate::table::{Key, Record, path_key};
-use crate::{addresses, slo};
 
 /// A copy of a probe, and of what the cluster has learnt about its targets.
 #[derive(Debug)]
@@ -34,16 +36,29 @@ pub struct StoredProbe {
     discovery: Option<DiscoveryRecord>,
 }
 
-/// What a check asks and expects: its kind, its network options, `invert` and `failOn`.
-type Request = (Option<CheckKind>, Option<Box<NetOptions>>, bool, Vec<String>);
+/// The caller's parsers, because the core reads neither JSON nor cron patterns.
+#[derive(Debug, Clone, Copy)]
+pub struct Parsers {
+    /// Whether the document of a probe has `drill.pageWithin`.
+    pub has_page_within: fn(&Resource) -> bool,
+    /// Returns the windows of a recurring maintenance that overlap a period.
+    pub windows_in: WindowsIn,
+}
 
 /// The outlooks of one check on one side.
 struct Judged {
     subject: Subject,
-    address: String,
-    request: Option<Request>,
+    request: CheckSpec,
     outlooks: Outlooks,
-    goals: DrillGoals,
+    muting: Vec<Schedule>,
+    goals: Goals,
+}
+
+impl Judged {
+    /// What a renamed check keeps: its namespace and its whole request.
+    fn identity(&self) -> (String, Vec<u8>) {
+        (self.subject.namespace.clone(), self.request.encode_to_vec())
+    }
 }
 
 /// A review that is under way.
@@ -61,9 +76,11 @@ pub struct Comparison {
     tokens: Tokens,
     answers: Answers,
     foresight: Foresight,
-    /// The checks that only one side has. One address on both sides means a new name.
+    parsers: Parsers,
+    calendar: Calendar,
+    /// The checks that only one side has. One request on both sides means a new name.
     gone: Vec<Judged>,
-    added: BTreeMap<(String, String), Vec<Judged>>,
+    added: BTreeMap<(String, Vec<u8>), Vec<Judged>>,
     findings: Findings,
 }
 
@@ -75,7 +92,7 @@ impl std::fmt::Debug for Comparison {
 
 impl Comparison {
     /// Copies the fleet.
-    pub fn new(real: &State) -> Comparison {
+    pub fn new(real: &State, parsers: Parsers) -> Comparison {
         Comparison {
             before: Side::new(real),
             after: Side::new(real),
@@ -87,6 +104,8 @@ impl Comparison {
             tokens: Tokens::default(),
             answers: Answers::of(real),
             foresight: Foresight::default(),
+            parsers,
+            calendar: Calendar::new(parsers.windows_in, real.now()),
             gone: Vec::new(),
             added: BTreeMap::new(),
             findings: Findings::default(),
@@ -98,16 +117,18 @@ impl Comparison {
         puts.iter().for_each(|new| self.tokens.see_after(new));
         let puts = puts.into_iter().map(|new| (resource_key_of(&new), Some(new)));
         for (key, new) in deletes.into_iter().map(|key| (key, None)).chain(puts) {
+            if let Some(subject) = subject_of(&key) {
+                let document = new.as_ref().map(|new| new.document_json.clone());
+                self.findings
+                    .documents
+                    .insert(subject, [String::new(), document.unwrap_or_default()]);
+            }
             let namespace = || key.namespace.clone();
             if key.kind == Kind::Probe {
                 self.probes.insert((namespace(), key.name.clone()));
                 let secrets = new.iter().flat_map(|new| secrets_of(&self.after.state, new));
                 self.new_secrets.extend(secrets.map(|name| (namespace(), name)));
-            } else if key.kind == Kind::Maintenance && new.is_some() {
-                let subject = Subject::new(Kind::Maintenance, &key.namespace, &key.name);
-                self.findings.leave_open(Unjudged::Maintenance, &subject);
-                continue;
-            } else if !is_shared(&key.kind) {
+            } else if !is_shared(&key.kind) && key.kind != Kind::Maintenance {
                 continue;
             } else if key.kind != Kind::Slo {
                 self.rerouted.insert(namespace());
@@ -120,6 +141,11 @@ impl Comparison {
     /// Copies a stored resource, if both sides need it.
     pub fn see_resource(&mut self, real: &State, resource: &Resource) {
         let Resource { kind, namespace, name, .. } = resource;
+        if let Some(subject) = subject_of(&resource_key_of(resource))
+            && let Some([old, _]) = self.findings.documents.get_mut(&subject)
+        {
+            old.clone_from(&resource.document_json);
+        }
         self.tokens.see_before(resource);
         if !self.change.contains_key(&resource.key()) {
             self.tokens.see_after(resource);
@@ -134,6 +160,9 @@ impl Comparison {
             && let Some(error) = ReceiverReach::of(real, resource, &self.answers).failure()
         {
             self.before.broken.insert(path_key([namespace, name]), error.to_owned());
+        }
+        if *kind == Kind::Maintenance {
+            self.before.maintenances.insert(resource.key(), resource.clone());
         }
         if is_shared(kind) {
             self.before.state.index.add_resource(resource);
@@ -169,23 +198,28 @@ impl Comparison {
         let mut state = self.before.state.clone();
         let mut broken = self.before.broken.clone();
         let mut changed = Vec::new();
+        self.after.maintenances.clone_from(&self.before.maintenances);
         for (at, (key, new)) in self.change.iter().filter(|(_, (key, _))| key.kind != Kind::Probe) {
+            if key.kind == Kind::Maintenance {
+                self.after.maintenances.remove(at);
+                self.after.maintenances.extend(new.iter().map(|new| (new.key(), new.clone())));
+                continue;
+            }
             let old = state.resources.remove(at);
             old.iter().for_each(|old| state.index.remove_resource(old));
             for version in old.iter().chain(new) {
                 objective_sync::note_probe_of(version, &mut self.probes);
             }
             changed.push(key);
-            let subject = |kind| Subject::new(kind, &key.namespace, &key.name);
             let Some(new) = new else {
                 if key.kind == Kind::Slo {
-                    self.findings.lost_histories.insert(subject(Kind::Slo), None);
+                    let subject = Subject::new(Kind::Slo, &key.namespace, &key.name);
+                    self.findings.lost_histories.insert(subject, None);
                 }
                 continue;
             };
             if key.kind == Kind::Receiver && old.is_none_or(|old| old.spec != new.spec) {
                 broken.remove(&path_key([&key.namespace, &key.name]));
-                self.findings.leave_open(Unjudged::Receiver, &subject(Kind::Receiver));
             }
             state.index.add_resource(new);
             state.resources.put(new.clone());
@@ -206,14 +240,17 @@ impl Comparison {
             let name = slos::split_group(&group.name).map_or(&*group.name, |(whole, _)| whole);
             let found = sides.map(|side| slos::find(&side.state, &group.namespace, name));
             let subject = Subject::new(Kind::Slo, &group.namespace, name);
-            if matches!(found, [Some((_, old)), Some((_, new))] if old.indicator != new.indicator) {
-                self.findings.leave_open(Unjudged::Query, &subject);
-            }
-            let [old, new] = [0, 1].map(|side| {
+            let mut both = [0, 1].map(|side| {
                 let burn = |(slo, spec)| (Way::Burn, sides[side].of_objective(slo, spec, group));
                 Outlooks::from_iter(found[side].map(burn))
             });
-            self.findings.compare(&subject, [&old, &new], &usual_goals());
+            if let [Some((old, _)), Some((new, _))] = found {
+                let lost = self.calendar.lost(&sides[0].muting_slo(old), &sides[1].muting_slo(new));
+                add_lost(&mut both, &Way::Burn, lost);
+            }
+            let deadline = Deadline::Default(PAGE_WITHIN_US);
+            let goals = Goals { deadline, accepted: BTreeMap::new() };
+            self.findings.compare(&subject, both.each_ref(), &goals);
         }
     }
 
@@ -235,12 +272,13 @@ impl Comparison {
         let old = &stored.resource;
         let changed = self.change.remove(&old.key());
         let new = changed.as_ref().map_or(Some(old), |(_, new)| new.as_ref());
-        let mut before = judge(&mut self.before, &mut self.foresight, old, Some(stored), None);
+        let mut before =
+            judge(&mut self.before, &mut self.foresight, self.parsers, old, Some(stored), None);
         if let Some(new) = new {
-            self.note_unjudged(old, new);
+            self.note_discovery(old, new);
             for (target, after) in self.judge_new(new, Some(stored)) {
                 if alert_labels(old) != alert_labels(new) && self.reaches_alertmanager(&after) {
-                    self.findings.leave_open(Unjudged::Labels, &after.subject);
+                    self.findings.relabelled.insert(after.subject.resource());
                 }
                 match before.remove(&target) {
                     Some(before) => self.compare(&before, &after),
@@ -264,8 +302,7 @@ impl Comparison {
     pub fn finish(mut self) -> Findings {
         let none = Outlooks::new();
         for old in std::mem::take(&mut self.gone) {
-            let address = (old.subject.namespace.clone(), old.address.clone());
-            let successor = self.added.get_mut(&address).and_then(Vec::pop);
+            let successor = self.added.get_mut(&old.identity()).and_then(Vec::pop);
             match &successor {
                 Some(new) => self.compare(&old, new),
                 None => self.findings.compare(&old.subject, [&old.outlooks, &none], &old.goals),
@@ -288,34 +325,36 @@ impl Comparison {
         let mut named = named.into_iter().map(|name| (new.namespace.clone(), name));
         let unknown = named.find(|secret| self.new_secrets.contains(secret));
         let doubt = unknown.map(|(_, name)| Doubt::Secret(name));
-        judge(&mut self.after, &mut self.foresight, new, stored, doubt.as_ref())
+        judge(&mut self.after, &mut self.foresight, self.parsers, new, stored, doubt.as_ref())
     }
 
-    fn note_unjudged(&mut self, old: &Resource, new: &Resource) {
+    fn note_discovery(&mut self, old: &Resource, new: &Resource) {
         let (Some(Spec::Probe(before)), Some(Spec::Probe(after))) = (&old.spec, &new.spec) else {
             return;
         };
-        let subject = || Subject::new(Kind::Probe, &new.namespace, &new.name);
         if before.discovery != after.discovery {
-            self.findings.leave_open(Unjudged::Discovery, &subject());
-        }
-        let [before, after] =
-            [before, after].map(|spec| lower::push(spec.kind.as_ref()).map(|job| &job.cron));
-        if before != after {
-            self.findings.leave_open(Unjudged::Calendar, &subject());
+            let subject = Subject::new(Kind::Probe, &new.namespace, &new.name);
+            self.findings.changed_requests.insert(subject);
         }
     }
 
     fn note_added(&mut self, new: Judged) {
-        let address = (new.subject.namespace.clone(), new.address.clone());
-        self.added.entry(address).or_default().push(new);
+        self.added.entry(new.identity()).or_default().push(new);
     }
 
     fn compare(&mut self, old: &Judged, new: &Judged) {
+        let mut lost = Vec::from_iter(self.calendar.lost(&old.muting, &new.muting));
         if old.request != new.request {
-            self.findings.leave_open(Unjudged::Request, &new.subject);
+            self.findings.changed_requests.insert(new.subject.resource());
+            let ways = assertions::lost(&old.request, &new.request);
+            lost.extend(ways.into_iter().map(|way| (way, Gap::Unseen)));
         }
-        self.findings.compare(&new.subject, [&old.outlooks, &new.outlooks], &new.goals);
+        if old.request.invert != new.request.invert {
+            lost.push((Way::Down, Gap::Unseen));
+        }
+        let mut both = [old.outlooks.clone(), new.outlooks.clone()];
+        add_lost(&mut both, &Way::Down, lost);
+        self.findings.compare(&new.subject, both.each_ref(), &new.goals);
     }
 
     fn reaches_alertmanager(&self, new: &Judged) -> bool {
@@ -330,6 +369,7 @@ impl Comparison {
 fn judge(
     side: &mut Side,
     foresight: &mut Foresight,
+    parsers: Parsers,
     probe: &Resource,
     stored: Option<&StoredProbe>,
     doubt: Option<&Doubt>,
@@ -341,21 +381,22 @@ fn judge(
     let discovered = spec.discovery.as_ref().and(stored).and_then(|old| old.discovery.as_ref());
     let targets = discovered.map_or(&spec.targets, |found| &found.targets);
     let known = stored.map_or(&[][..], |stored| &stored.checks);
+    let deadline = if spec.drill.is_some() && (parsers.has_page_within)(probe) {
+        Deadline::Written(page_within_us(spec))
+    } else {
+        Deadline::Default(page_within_us(spec))
+    };
     let mut all = BTreeMap::new();
     for mut check in checks::of_targets(&side.state, namespace, name, targets) {
         if let Ok(place) = known.binary_search_by(|old| old.check.cmp(&check.check)) {
             record::inherit(&side.state, &mut check, &known[place]);
         }
         let target = check.target_key.clone();
-        let token = checks::push_spec(&check).map(|job| job.token_secret_ref.clone());
         let judged = Judged {
             subject: Subject { target, ..Subject::new(Kind::Probe, namespace, name) },
-            request: match token {
-                Some(_) => None,
-                None => check.spec.clone().map(|s| (s.kind, s.net, s.invert, s.fail_on)),
-            },
-            address: token.unwrap_or_else(|| addresses::target_of(&check)),
-            goals: spec.drill.clone().unwrap_or_else(usual_goals),
+            request: request_of(&check),
+            muting: side.muting_target(probe, spec, &check.target_key),
+            goals: Goals { deadline, accepted: spec.drill.clone().unwrap_or_default().accepted },
             outlooks: side.of_check(foresight, spec, check, doubt.cloned()),
         };
         all.insert(judged.subject.target.clone(), judged);
@@ -364,8 +405,29 @@ fn judge(
     all
 }
 
-fn usual_goals() -> DrillGoals {
-    DrillGoals { page_within_us: PAGE_WITHIN_US, ..DrillGoals::default() }
+/// What a check sends and expects. For a job, that is only its token.
+fn request_of(check: &CheckRecord) -> CheckSpec {
+    let CheckSpec { mut kind, net, invert, fail_on, .. } = check.spec.clone().unwrap_or_default();
+    if let Some(job) = checks::push_spec(check) {
+        let token_secret_ref = job.token_secret_ref.clone();
+        let job = PushCheck { token_secret_ref, ..PushCheck::default() };
+        kind = Some(CheckKind { kind: Some(check_kind::Kind::Push(job)) });
+    }
+    CheckSpec { kind, net, invert, fail_on, ..CheckSpec::default() }
+}
+
+/// Adds failure modes that page like `outage` before the change, and not at all after it.
+fn add_lost(both: &mut [Outlooks; 2], outage: &Way, lost: impl IntoIterator<Item = (Way, Gap)>) {
+    let [old, new] = both;
+    for (way, gap) in lost {
+        let today = old.get(outage).cloned().unwrap_or_default();
+        old.insert(way.clone(), today);
+        new.insert(way, gap.into());
+    }
+}
+
+fn subject_of(key: &ResourceKey) -> Option<Subject> {
+    Some(Subject::new(Kind::from_name(&key.kind)?, &key.namespace, &key.name))
 }
 
 /// Whether resources of this kind decide about the pages of probes or SLOs.

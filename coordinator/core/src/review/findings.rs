@@ -3,13 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use probity_proto::ResourceKind;
-use probity_proto::v1::DrillGoals;
 
-use super::outlook::{Gap, Loss, Outlook, Way};
+use super::outlook::{Deadline, Gap, Loss, Outlook, Way};
 use super::side::Outlooks;
 
 /// A resource, or one target of a probe.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Subject {
     /// The name of its kind.
     pub kind: &'static str,
@@ -22,9 +21,15 @@ pub struct Subject {
 }
 
 impl Subject {
-    pub(super) fn new(kind: ResourceKind, namespace: &str, name: &str) -> Subject {
+    /// A whole resource.
+    pub fn new(kind: ResourceKind, namespace: &str, name: &str) -> Subject {
         let [namespace, name, target] = [namespace, name, ""].map(str::to_owned);
         Subject { kind: kind.name(), namespace, name, target }
+    }
+
+    /// The resource to which it belongs.
+    pub fn resource(&self) -> Subject {
+        Subject { target: String::new(), ..self.clone() }
     }
 }
 
@@ -39,27 +44,22 @@ pub struct Difference {
     pub after: Outlook,
     /// Whether that is worse.
     pub loss: Option<Loss>,
-    /// The reason that `drill.accept` gives for the loss.
+    /// Why the loss is accepted.
     pub accepted: Option<String>,
 }
 
-/// A part of a change that only a request could judge.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Unjudged {
-    /// A probe asks or expects something else.
-    Request,
-    /// The alerts of a probe reach an Alertmanager with other labels.
-    Labels,
-    /// A receiver is new, or has other settings.
-    Receiver,
-    /// An SLO counts other events.
-    Query,
-    /// A probe discovers its targets, or keeps their labels, in another way.
-    Discovery,
-    /// A job is due at other times of the calendar.
-    Calendar,
-    /// A maintenance is new or changed.
-    Maintenance,
+impl Difference {
+    /// The loss, if it fails the review.
+    pub fn failure(&self) -> Option<Loss> {
+        if self.accepted.is_some() || self.way.only_warns() { None } else { self.loss }
+    }
+}
+
+/// What the field `drill` of a probe allows.
+pub(super) struct Goals {
+    pub(super) deadline: Deadline,
+    /// The reasons of `drill.accept`, by mode.
+    pub(super) accepted: BTreeMap<String, String>,
 }
 
 /// The result of a review.
@@ -69,37 +69,58 @@ pub struct Findings {
     pub differences: BTreeMap<Difference, BTreeSet<Subject>>,
     /// The jobs that would newly share a token, by its secret. Only the oldest can report.
     pub shared_tokens: BTreeMap<String, BTreeSet<Subject>>,
-    /// What the review cannot judge.
-    pub unjudged: BTreeMap<Unjudged, BTreeSet<Subject>>,
+    /// The document of each changed resource, before and after. A missing one is empty.
+    pub documents: BTreeMap<Subject, [String; 2]>,
+    /// The probes that send another request to a target, or discover their targets in another way.
+    pub changed_requests: BTreeSet<Subject>,
+    /// The probes whose alerts reach an Alertmanager with other labels.
+    pub relabelled: BTreeSet<Subject>,
     /// The subjects whose history ends, each with its new name if it seems to have one.
     pub lost_histories: BTreeMap<Subject, Option<Subject>>,
 }
 
 impl Findings {
-    pub(super) fn leave_open(&mut self, what: Unjudged, subject: &Subject) {
-        let whole = Subject { target: String::new(), ..subject.clone() };
-        self.unjudged.entry(what).or_default().insert(whole);
+    /// The losses that fail the review.
+    pub fn failures(&self) -> impl Iterator<Item = (&Subject, &Difference)> {
+        let failing = self.differences.iter().filter(|(found, _)| found.failure().is_some());
+        failing.flat_map(|(found, subjects)| subjects.iter().map(move |one| (one, found)))
+    }
+
+    /// Accepts the losses of some subjects.
+    pub fn accept(&mut self, reason: &str, is_accepted: impl Fn(&Subject) -> bool) {
+        for (found, subjects) in std::mem::take(&mut self.differences) {
+            for subject in subjects {
+                let mut own = found.clone();
+                if own.failure().is_some() && is_accepted(&subject) {
+                    own.accepted = Some(reason.to_owned());
+                }
+                self.differences.entry(own).or_default().insert(subject);
+            }
+        }
     }
 
     /// Notes the differences of one subject. It has no outlooks on the side on which it is missing.
     ///
     /// One edit mostly changes all ways at once. So after the first difference, a further one is
     /// noted only if it is worse.
-    pub(super) fn compare(&mut self, subject: &Subject, sides: [&Outlooks; 2], goals: &DrillGoals) {
+    pub(super) fn compare(&mut self, subject: &Subject, sides: [&Outlooks; 2], goals: &Goals) {
         let [old, new] = sides;
         let has_zones = old.keys().filter(|way| matches!(way, Way::Zone(_))).count() > 1;
         let mut worst_noted = None;
         for way in BTreeSet::from_iter(old.keys().chain(new.keys())) {
             let [before, after] = sides.map(|all| find(all, way));
-            let loss = before.loss(&after, way, goals.page_within_us);
+            let loss = before.loss(&after, way, goals.deadline);
             let comes_or_goes = old.is_empty() || new.is_empty();
             let differs = loss.is_some() || comes_or_goes || before.differs(&after, way);
-            if !differs || worst_noted >= Some(loss) || matches!(way, Way::Zone(_)) && !has_zones {
+            // A warning must not hide a failure.
+            let weight = loss.map(|loss| (!way.only_warns(), loss));
+            if !differs || worst_noted >= Some(weight) || matches!(way, Way::Zone(_)) && !has_zones
+            {
                 continue;
             }
             let accepted = loss.and(goals.accepted.get(&way.mode())).cloned();
             // To accept a lost outage is to accept the lesser failures too, but not the reverse.
-            worst_noted = Some(if accepted.is_none() || *way == Way::Down { loss } else { None })
+            worst_noted = Some(if accepted.is_none() || *way == Way::Down { weight } else { None })
                 .max(worst_noted);
             let difference = Difference { way: way.clone(), before, after, loss, accepted };
             self.differences.entry(difference).or_default().insert(subject.clone());
@@ -113,6 +134,7 @@ fn find(all: &Outlooks, way: &Way) -> Outlook {
         Way::Zone(_) => Gap::NotInZone,
         Way::Down | Way::FailedJob | Way::Expiry | Way::Warning | Way::Burn => Gap::NoAlert,
         Way::Partial | Way::BadCertificate | Way::Slow | Way::VerySlow => Gap::Unseen,
+        Way::Status(_) | Way::WrongContent | Way::Muted(_) => Gap::Unseen,
     };
     all.get(way).cloned().unwrap_or_else(|| missing().into())
 }

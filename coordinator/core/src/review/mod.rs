@@ -5,14 +5,17 @@
 //! caller needs the real state only for copying, and no real page waits for a forecast.
 //!
 //! `side` finds the outlook in one state, with the forecasts of drills. `outlook` says when a
-//! difference is a loss, and `findings` collects the differences.
+//! difference is a loss, and `findings` collects the differences. `assertions` and `muting` add the
+//! failure modes that only a comparison of both sides reveals.
 
+mod assertions;
 mod comparison;
 mod findings;
+mod muting;
 mod outlook;
 mod side;
 mod tokens;
 
-pub use comparison::{Comparison, StoredProbe};
-pub use findings::{Difference, Findings, Subject, Unjudged};
+pub use comparison::{Comparison, Parsers, StoredProbe};
+pub use findings::{Difference, Findings, Subject};
 pub use outlook::{Doubt, Gap, Loss, Outlook, Told, Way};

@@ -2,7 +2,15 @@
 
 use probity_proto::drill_mode;
 use probity_proto::receiver_kind::Audience;
+use probity_proto::units::MINUTE_US;
 use probity_proto::v1::DrillMode;
+
+/// The lowest HTTP status that reports an error.
+pub(super) const ERROR_STATUS_MIN: u32 = 400;
+/// How much later a full outage may page, unless `pageWithin` is written.
+const DELAY_US_MAX: u64 = 15 * MINUTE_US;
+/// How much of the time recurring maintenance windows may mute. Two hours each night fit.
+const MUTED_PERCENT_MAX: u64 = 10;
 
 /// A way to fail.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -27,20 +35,37 @@ pub enum Way {
     Warning,
     /// All events of an SLO are bad.
     Burn,
+    /// A response has this HTTP status.
+    Status(u32),
+    /// A response fails an assertion.
+    WrongContent,
+    /// A full outage within recurring maintenance windows, which take this percentage of the time.
+    Muted(u64),
 }
 
 impl Way {
     /// Its key in `drill.accept`.
     pub fn mode(&self) -> String {
         match self {
-            Way::Down | Way::FailedJob | Way::Burn => DrillMode::Refused.label(),
+            Way::Status(..ERROR_STATUS_MIN) => DrillMode::LoginRedirect.label(),
+            Way::Down | Way::FailedJob | Way::Burn | Way::Status(_) | Way::Muted(_) => {
+                DrillMode::Refused.label()
+            }
             Way::Partial => DrillMode::PartialErrors.label(),
             Way::Zone(_) => drill_mode::ONE_ZONE.to_owned(),
             Way::BadCertificate => DrillMode::CertificateUntrusted.label(),
             Way::Slow | Way::VerySlow => DrillMode::Slow.label(),
             Way::Expiry => DrillMode::CertificateExpired.label(),
-            Way::Warning => DrillMode::WrongBody.label(),
+            Way::Warning | Way::WrongContent => DrillMode::WrongBody.label(),
         }
+    }
+
+    /// Whether ordinary tuning causes such a loss, so that it does not fail a review.
+    pub fn only_warns(&self) -> bool {
+        matches!(
+            self,
+            Way::Partial | Way::Status(..ERROR_STATUS_MIN) | Way::Muted(..=MUTED_PERCENT_MAX)
+        )
     }
 }
 
@@ -59,6 +84,8 @@ pub enum Gap {
     NoAlert,
     /// No route matches the alert with this severity.
     NoRoute(String),
+    /// This maintenance window mutes the alert.
+    Muted(String),
     /// This receiver fails with this error.
     BrokenReceiver(String, String),
 }
@@ -91,6 +118,8 @@ pub struct Told {
     pub receiver: String,
     /// Whether the receiver gets it only in the hours of its route.
     pub has_hours: bool,
+    /// Whether the receiver gets it only if the alert is not acknowledged.
+    pub is_escalation: bool,
     pub(super) rank: Rank,
 }
 
@@ -122,14 +151,21 @@ pub struct Outlook {
 }
 
 /// What a change does to a page. A later one is worse.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Loss {
-    /// It comes later than today, and later than `pageWithin`.
+    /// It comes later than today, by more than the probe allows.
     Late,
     /// It may not come.
     Doubtful,
     /// It does not come.
     Lost,
+}
+
+/// A probe's `pageWithin`.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Deadline {
+    Written(u64),
+    Default(u64),
 }
 
 impl From<Gap> for Outlook {
@@ -148,13 +184,10 @@ impl Outlook {
     }
 
     /// The worst that happens to any of today's pages. One that only chance brings is not counted.
-    pub(super) fn loss(&self, new: &Outlook, way: &Way, within_us: u64) -> Option<Loss> {
+    pub(super) fn loss(&self, new: &Outlook, way: &Way, deadline: Deadline) -> Option<Loss> {
         let of_page = |old: &Told| {
             let successors = new.told.iter().filter(|new| self.is_successor(old, new));
-            successors
-                .map(|new| loss_of(old, new, way, within_us))
-                .min()
-                .unwrap_or(Some(Loss::Lost))
+            successors.map(|new| loss_of(old, new, way, deadline)).min().unwrap_or(Some(Loss::Lost))
         };
         let is_page = |old: &&Told| !old.is_ticket && old.doubt != Some(Doubt::Chance);
         self.told.iter().filter(is_page).filter_map(of_page).max()
@@ -164,17 +197,24 @@ impl Outlook {
     fn is_successor(&self, old: &Told, new: &Told) -> bool {
         let is_new =
             self.told.iter().all(|known| known.receiver != new.receiver || known.is_ticket);
-        let is_louder = new.rank == Rank::Pager && old.rank < new.rank;
+        let is_louder = new.rank == Rank::Pager && old.rank < new.rank && !old.is_escalation;
         !new.is_ticket
             && new.rank >= old.rank
             && (new.receiver == old.receiver || is_new || is_louder)
     }
 }
 
-fn loss_of(old: &Told, new: &Told, way: &Way, within_us: u64) -> Option<Loss> {
+fn loss_of(old: &Told, new: &Told, way: &Way, deadline: Deadline) -> Option<Loss> {
     if new.doubt.is_some() && new.doubt != old.doubt {
         return Some(Loss::Doubtful);
     }
+    let is_outage = matches!(way, Way::Down | Way::FailedJob | Way::Burn);
+    let within_us = match deadline {
+        Deadline::Default(_) if is_outage && new.after_us > old.after_us + DELAY_US_MAX => {
+            return Some(Loss::Late);
+        }
+        Deadline::Written(us) | Deadline::Default(us) => us,
+    };
     let is_later = old.after_us <= within_us || !is_near(old, new, way);
     let is_late = *way != Way::Expiry && new.after_us > within_us.max(old.after_us) && is_later;
     is_late.then_some(Loss::Late)
@@ -197,6 +237,7 @@ mod tests {
             after_us,
             receiver: receiver.to_owned(),
             has_hours: false,
+            is_escalation: false,
             rank: if receiver.starts_with("pager") { Rank::Pager } else { Rank::Chat },
         };
         Outlook { told: receivers.split(' ').map(told).collect(), gap: None }
@@ -212,7 +253,8 @@ mod tests {
             ("pager", "chat", Some(Loss::Lost)),
             ("pager pager2", "pager", Some(Loss::Lost)),
         ] {
-            assert_eq!(outlook(old, 1).loss(&outlook(new, 1), &Way::Down, 9), loss, "{old}, {new}");
+            let found = outlook(old, 1).loss(&outlook(new, 1), &Way::Down, Deadline::Written(9));
+            assert_eq!(found, loss, "{old}, {new}");
         }
     }
 
@@ -225,7 +267,11 @@ mod tests {
             (200, 300, true),
             (300, 200, false),
         ] {
-            let loss = outlook("pager", old).loss(&outlook("pager", new), &Way::Down, 100);
+            let loss = outlook("pager", old).loss(
+                &outlook("pager", new),
+                &Way::Down,
+                Deadline::Written(100),
+            );
             assert_eq!(loss == Some(Loss::Late), is_late, "{old}, {new}");
         }
     }

@@ -7,6 +7,7 @@ use probity_proto::severity::is_urgent;
 use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::*;
 
+use super::muting::{self, Schedule};
 use super::outlook::{Doubt, Gap, Outlook, Rank, Told, Way};
 use crate::alerting::alerts::labels::{self, Labels};
 use crate::alerting::alerts::{add_labels, definitions};
@@ -14,9 +15,10 @@ use crate::alerting::{AlertSource, routes};
 use crate::checks::{self, zones::record};
 use crate::drills::foresight::{Fault, Foresight, Watched};
 use crate::fleet::placement::{self, Fleet};
+use crate::maintenance;
 use crate::ranking::Candidate;
 use crate::slo::{detection_time, policy};
-use crate::state::State;
+use crate::state::{State, slos};
 use crate::table::{Key, path_key};
 
 /// A forecast has at most this many probers of one zone.
@@ -27,11 +29,29 @@ pub(super) type Outlooks = BTreeMap<Way, Outlook>;
 /// The labels of an alert, when it fires, and why it may not.
 type Alert = (Labels, u64, Option<Doubt>);
 
+/// When a route notifies a receiver.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    First,
+    Escalation,
+}
+
+impl Stage {
+    fn receivers(self, route: &RouteSpec) -> Vec<&String> {
+        match self {
+            Stage::First => route.receivers.iter().collect(),
+            Stage::Escalation => route.escalate.iter().flat_map(|step| &step.receivers).collect(),
+        }
+    }
+}
+
 /// A state with the routes, receivers and SLOs of some namespaces.
 pub(super) struct Side {
     pub(super) state: State,
     /// The errors of the receivers that fail.
     pub(super) broken: BTreeMap<Key, String>,
+    /// They stay outside the state, so a forecast describes the time between their windows.
+    pub(super) maintenances: BTreeMap<Key, Resource>,
     present: Fleet,
     whole: Fleet,
 }
@@ -43,7 +63,37 @@ impl Side {
         state.meta_mut().time_us = real.now();
         real.probers.iter().for_each(|prober| state.put_prober(prober.clone()));
         let whole = Fleet::of(real).at_its_best();
-        Side { state, broken: BTreeMap::new(), present: Fleet::of(real), whole }
+        Side {
+            state,
+            broken: BTreeMap::new(),
+            maintenances: BTreeMap::new(),
+            present: Fleet::of(real),
+            whole,
+        }
+    }
+
+    /// The recurring windows in which an outage of a target does not page.
+    pub(super) fn muting_target(
+        &self,
+        probe: &Resource,
+        spec: &ProbeSpec,
+        target: &str,
+    ) -> Vec<Schedule> {
+        let has_own_page = spec.alerts.iter().any(|alert| {
+            matches!(alert.condition, Some(Condition::DownForUs(_))) && is_urgent(&alert.severity)
+        });
+        muting::schedules(self.maintenances.values(), &probe.namespace, |window| {
+            if maintenance::selects_target(window, probe, target) {
+                return window.suppress_notifications || window.pause_probing;
+            }
+            let mut all = slos::of_probe(&self.state, &probe.namespace, &probe.name);
+            !has_own_page && all.any(|(slo, _)| mutes_slo(window, slo))
+        })
+    }
+
+    /// The same for an SLO on events.
+    pub(super) fn muting_slo(&self, slo: &Resource) -> Vec<Schedule> {
+        muting::schedules(self.maintenances.values(), &slo.namespace, |one| mutes_slo(one, slo))
     }
 
     /// The outlooks of a check whose probe is in the state. `doubt` concerns all its runs.
@@ -184,7 +234,7 @@ impl Side {
     pub(super) fn of_objective(&self, slo: &Resource, spec: &SloSpec, group: &Resource) -> Outlook {
         let policy = policy::of(&self.state, &slo.namespace, spec).unwrap_or_default();
         let can_fire = |rule: &&_| detection_time::never_fires(spec.target_ppm, rule).is_none();
-        let of_group = crate::state::slos::spec_of(group).and_then(|spec| spec.group.as_ref());
+        let of_group = slos::spec_of(group).and_then(|spec| spec.group.as_ref());
         let alerts = policy.rules.iter().filter(can_fire).map(|rule| {
             let mut labels = of_group.map(|group| group.labels.clone()).unwrap_or_default();
             labels.extend(definitions::slo_labels(&policy, &spec.service, &group.name, &rule.name));
@@ -199,6 +249,21 @@ impl Side {
         routes::audience(&self.state, namespace, receiver).map(Rank::from)
     }
 
+    /// The receivers of some routes, each with the time from the alert to its notification.
+    fn deliveries(&self, matching: &[(&Resource, &RouteSpec)]) -> Vec<(String, Stage, u64)> {
+        let mut all = Vec::new();
+        for (receiver, how) in routes::recipients(&self.state, matching) {
+            let group = matching.iter().find(|(r, _)| Some(&r.name) == how.group.as_ref());
+            all.push((receiver, Stage::First, group.map_or(0, |(_, route)| route.group_wait_us)));
+        }
+        let first = BTreeSet::from_iter(matching.iter().flat_map(|(_, route)| &route.receivers));
+        for step in matching.iter().flat_map(|(_, route)| &route.escalate) {
+            let added = step.receivers.iter().filter(|name| !first.contains(name));
+            all.extend(added.map(|name| (name.clone(), Stage::Escalation, step.after_us)));
+        }
+        all
+    }
+
     /// Follows alerts along the routes.
     fn tell(&self, namespace: &str, alerts: impl IntoIterator<Item = Alert>) -> Outlook {
         let mut told = Vec::new();
@@ -209,7 +274,7 @@ impl Side {
             if matching.is_empty() {
                 gaps.insert((is_urgent(severity), Gap::NoRoute(severity.to_owned())));
             }
-            for (receiver, how) in routes::recipients(&self.state, &matching) {
+            for (receiver, stage, wait_us) in self.deliveries(&matching) {
                 let Some(rank) = self.rank(namespace, &receiver) else { continue };
                 if let Some(error) = self.broken.get(&path_key([namespace, &receiver])) {
                     gaps.insert((
@@ -218,20 +283,22 @@ impl Side {
                     ));
                     continue;
                 }
-                let mut own = matching.iter().filter(|(_, r)| r.receivers.contains(&receiver));
+                let mut own =
+                    matching.iter().filter(|(_, r)| stage.receivers(r).contains(&&receiver));
                 let has_hours = own.all(|(_, route)| route.hours.is_some());
                 // A page waits for a closed route only while an open one takes it.
                 let has_stand_in = |(_, route): &(_, &RouteSpec)| {
-                    route.receivers.iter().any(|other| self.rank(namespace, other) >= Some(rank))
+                    let others = stage.receivers(route);
+                    others.iter().any(|other| self.rank(namespace, other) >= Some(rank))
                 };
                 let may_wait = has_hours && !matching.iter().all(has_stand_in);
-                let group = matching.iter().find(|(r, _)| Some(&r.name) == how.group.as_ref());
                 told.push(Told {
                     is_ticket: !is_urgent(severity),
                     doubt: doubt.clone().or(may_wait.then_some(Doubt::Hours)),
-                    after_us: fired_us + group.map_or(0, |(_, route)| route.group_wait_us),
+                    after_us: fired_us + wait_us,
                     receiver,
                     has_hours,
+                    is_escalation: stage == Stage::Escalation,
                     rank,
                 });
             }
@@ -241,6 +308,10 @@ impl Side {
         let gap = gaps.pop_last().filter(|(is_urgent, _)| *is_urgent || told.is_empty());
         Outlook { gap: gap.map(|(_, gap)| gap).or(told.is_empty().then_some(Gap::NoAlert)), told }
     }
+}
+
+fn mutes_slo(window: &MaintenanceSpec, slo: &Resource) -> bool {
+    window.suppress_notifications && maintenance::selects(window, slo)
 }
 
 pub(super) fn page_within_us(probe: &ProbeSpec) -> u64 {

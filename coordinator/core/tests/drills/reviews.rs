@@ -7,7 +7,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 use probity_core::alerting::outbox;
 use probity_core::checks::pace;
-use probity_core::review::{Comparison, Findings, Way};
+use probity_core::review::{Comparison, Findings, Parsers, Way};
 use probity_core::{State, assign};
 use probity_proto::slots::{self, EXTRA_RUNS};
 use probity_proto::v1::probe_alert::Condition;
@@ -64,7 +64,8 @@ fn files(choices: [usize; 10]) -> Vec<Resource> {
 }
 
 fn review(state: &State, puts: Vec<Resource>) -> Findings {
-    let mut sides = Comparison::new(state);
+    let parsers = Parsers { has_page_within: |_| false, windows_in: |_, _| Vec::new() };
+    let mut sides = Comparison::new(state, parsers);
     sides.set_change(puts, Vec::new());
     state.resources.iter().for_each(|one| sides.see_resource(state, one));
     sides.apply_change();
