@@ -15,6 +15,9 @@ pub(crate) struct FilesArgs {
 pub(crate) struct ValidateArgs {
     #[command(flatten)]
     pub(crate) files: FilesArgs,
+    /// Value of $(params.NAME) in the files; repeatable
+    #[arg(long, value_name = "NAME=VALUE")]
+    pub(crate) set: Vec<String>,
     /// For manifests: the operator's trusted namespaces, separated by commas
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     pub(crate) trusted_namespaces: Vec<String>,
@@ -33,7 +36,7 @@ pub(crate) struct ApplyArgs {
 pub(crate) struct ChangeArgs {
     #[command(flatten)]
     pub(crate) files: FilesArgs,
-    /// Value of $(params.NAME) in the probes; repeatable
+    /// Value of $(params.NAME) in the files; repeatable
     #[arg(long, value_name = "NAME=VALUE")]
     pub(crate) set: Vec<String>,
     /// Fail if a page is lost, doubtful or late, or if a file names another namespace than -n

@@ -26,7 +26,7 @@ pub(crate) struct UpArgs {
     /// SIGHUP; repeatable [default: monitoring, except with --demo]
     #[arg(short, long, value_name = "PATH")]
     pub(crate) file: Vec<PathBuf>,
-    /// Value of $(params.NAME) in the probes; repeatable
+    /// Value of $(params.NAME) in the files; repeatable
     #[arg(long, value_name = "NAME=VALUE")]
     pub(crate) set: Vec<String>,
     /// Whether `file` has only the folder into which this start has added probes.

@@ -192,7 +192,14 @@ pub(super) fn print_notes(reply: &ApplyReply) {
 pub(super) fn validate(namespace: &str, args: ValidateArgs, format: Format) -> Outcome {
     let files = parser_files(&read_files(&args.files.file)?);
     let trusted = args.trusted_namespaces.into_iter().collect();
-    let parsed = probity_resources::parse_any(&files, namespace, trusted);
+    let values = super::parameters::read(&args.set)?;
+    let parsed = probity_resources::parse_any(&files, namespace, &values, trusted);
+    if parsed.experiments.is_some() && !values.is_empty() {
+        return Err(Fail::misuse("the operator has no --set: write the values into the manifests"));
+    }
+    if parsed.problems.is_empty() {
+        super::parameters::check_used(&values, &parsed.parameters)?;
+    }
     let next = match parsed.experiments {
         Some(_) => "the operator",
         None => "`probity apply --dry-run`",

@@ -76,7 +76,9 @@ pub(super) async fn diff(api: &mut Api, args: ChangeArgs, output: Output) -> Out
 async fn read_request(api: &mut Api, args: &ChangeArgs) -> Result<ApplyRequest, Fail> {
     let files = read_files(&args.files.file)?;
     let values = parameters::read(&args.set)?;
-    if args.prune || !values.is_empty() || files.iter().any(|f| f.text.contains("namespace")) {
+    let has = |part: &str| files.iter().any(|file| file.text.contains(part));
+    let mut is_beyond_probes = false;
+    if args.prune || !values.is_empty() || has("namespace") || has("$(params.") {
         let parsed =
             probity_resources::parse_to_store(&parser_files(&files), &api.namespace, &values);
         if args.prune {
@@ -85,6 +87,14 @@ async fn read_request(api: &mut Api, args: &ChangeArgs) -> Result<ApplyRequest, 
         }
         if parsed.problems.is_empty() {
             parameters::check_used(&values, &parsed.parameters)?;
+        }
+        is_beyond_probes = parsed.parameters.is_beyond_probes;
+        if args.strict
+            && parsed.problems.is_empty()
+            && let Some(warning) = &parsed.parameters.first_unfilled
+        {
+            print_err!("{warning}");
+            return Err(Fail::no("--strict needs a value for each parameter; nothing was changed"));
         }
         if warn_of_other_namespaces(api, &parsed) && args.strict {
             return Err(Fail::no("--strict refuses another namespace; nothing was changed"));
@@ -98,6 +108,16 @@ async fn read_request(api: &mut Api, args: &ChangeArgs) -> Result<ApplyRequest, 
         let Some(review) = review_of(&send(api, &trial).await?) else {
             return Err(Fail::no("the server knows neither --set nor --strict: upgrade it"));
         };
+        if review.passed && is_beyond_probes {
+            print_err!(
+                "warning: the server replaces parameters only in a probe's spec: upgrade it"
+            );
+            if args.strict {
+                return Err(Fail::no(
+                    "--strict rejects unreplaced parameters; nothing was changed",
+                ));
+            }
+        }
         if review.passed && !args.accept.is_empty() {
             return Err(Fail::no("the server does not know --accept: upgrade it"));
         }

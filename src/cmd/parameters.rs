@@ -1,6 +1,8 @@
 //! Reads and checks the values of `--set`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+
+use probity_resources::ParameterUse;
 
 use crate::Fail;
 use crate::args::named_values;
@@ -17,10 +19,11 @@ pub(super) fn read(set: &[String]) -> Result<BTreeMap<String, String>, Fail> {
 /// Refuses a misspelt `--set`. The probes would test their default, which is often production.
 pub(super) fn check_used(
     values: &BTreeMap<String, String>,
-    used: &BTreeSet<String>,
+    parameters: &ParameterUse,
 ) -> Result<(), Fail> {
+    let used = &parameters.names;
     let Some(name) = values.keys().find(|name| !used.contains(*name)) else { return Ok(()) };
-    let mut message = format!("--set {name}: no probe refers to $(params.{name})");
+    let mut message = format!("--set {name}: no resource refers to $(params.{name})");
     if !used.is_empty() {
         message += &format!(" (known: {})", Vec::from_iter(used.clone()).join(", "));
     }

@@ -57,6 +57,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub use docs::{FieldDoc, explain, explain_in, json_schema, reference, structural_schema};
 pub use import::chaostoolkit;
+pub use parameters::ParameterUse;
 pub use probe::{
     BODY_BYTES_DEFAULT, BODY_BYTES_MAX, CODINGS, DECOMPRESSED_BYTES_DEFAULT, DEFAULT_INTERVAL,
     DEFAULT_TIMEOUT, FAMILIES, HTTP_VERSIONS, LOOK_MODES, MIN_DAYS_MAX, REDIRECTS_MAX, RETRIES_MAX,
@@ -81,7 +82,7 @@ use probity_proto::{API_VERSION, OPENSLO_VERSION, ResourceKind, key, names};
 use manifests::Manifests;
 use mistakes::Mistakes;
 use openslo::group_by;
-use parameters::Parameters;
+use parameters::{Given, Parameters};
 use probe::target_references;
 use probe::unusable_targets::{self, Origin, Unusable};
 use read::At;
@@ -168,8 +169,8 @@ pub struct Parsed {
     pub problems: Vec<Problem>,
     /// Spellings that are accepted, but may not mean what their author expects.
     pub warnings: Vec<Problem>,
-    /// The names in the `$(params.NAME)` references of probes.
-    pub parameters: BTreeSet<String>,
+    /// What has happened to the `$(params.NAME)` references.
+    pub parameters: ParameterUse,
     /// If the files were read as manifests: the number of their GameDay and Drill objects.
     pub experiments: Option<usize>,
 }
@@ -190,11 +191,12 @@ pub fn parse(files: &[SourceFile], default_namespace: &str) -> Parsed {
     parse_files(files, default_namespace, Reader::default())
 }
 
-/// Like [`parse`]. But if a document is a manifest for Kubernetes, all are read as the operator
-/// would read them, with these `trusted` namespaces.
+/// Like [`parse_to_store`]. But if a document is a manifest for Kubernetes, all are read as the
+/// operator would read them, with these `trusted` namespaces.
 pub fn parse_any(
     files: &[SourceFile],
     default_namespace: &str,
+    values: &BTreeMap<String, String>,
     trusted: BTreeSet<String>,
 ) -> Parsed {
     let has_manifest = |file: &SourceFile| {
@@ -202,9 +204,9 @@ pub fn parse_any(
         let items = all.iter().filter_map(listed).flatten();
         items.chain(&all).any(manifests::is_manifest)
     };
-    let mut reader = Reader::default();
+    let mut reader = Reader::new(Given::ToStore(values));
     if files.iter().filter(|file| file.text.contains("probity.")).any(has_manifest) {
-        reader.manifests = Some(Manifests::new(trusted));
+        reader = Reader { manifests: Some(Manifests::new(trusted)), ..Reader::default() };
     }
     parse_files(files, default_namespace, reader)
 }
@@ -215,8 +217,7 @@ pub fn parse_with(
     default_namespace: &str,
     values: &BTreeMap<String, String>,
 ) -> Parsed {
-    let reader = Reader { parameters: Parameters::given(values), ..Reader::default() };
-    parse_files(files, default_namespace, reader)
+    parse_files(files, default_namespace, Reader::new(Given::ForOneRun(values)))
 }
 
 /// Like [`parse`]. The `values` become the defaults of the probes' parameters, so a stored document
@@ -226,7 +227,7 @@ pub fn parse_to_store(
     default_namespace: &str,
     values: &BTreeMap<String, String>,
 ) -> Parsed {
-    parse_files(files, default_namespace, Reader { defaults: Some(values), ..Reader::default() })
+    parse_files(files, default_namespace, Reader::new(Given::ToStore(values)))
 }
 
 fn parse_files<'f>(
@@ -291,11 +292,14 @@ struct Reader<'f> {
     owned_slos: Vec<ParsedResource>,
     mistakes: Mistakes,
     parameters: Parameters<'f>,
-    defaults: Option<&'f BTreeMap<String, String>>,
     manifests: Option<Manifests>,
 }
 
 impl<'f> Reader<'f> {
+    fn new(given: Given<'f>) -> Self {
+        Reader { parameters: Parameters::new(given), ..Reader::default() }
+    }
+
     fn document_or_list(&mut self, file: &'f SourceFile, tree: &Node, default_namespace: &str) {
         let Some(items) = listed(tree) else {
             return self.document(file, tree.clone(), default_namespace);
@@ -317,10 +321,8 @@ impl<'f> Reader<'f> {
             Some(manifests) => manifests.convert(tree, mistakes),
             None => Some(tree),
         };
-        let Some(mut tree) = converted else { return };
-        for (name, value) in self.defaults.into_iter().flatten() {
-            tree = parameters::with_default(tree, name, value);
-        }
+        let Some(tree) = converted else { return };
+        let Some(tree) = self.parameters.prepare(tree, mistakes) else { return };
         let Some(resource) = read(&tree, default_namespace, &mut self.parameters, mistakes) else {
             return;
         };

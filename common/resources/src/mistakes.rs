@@ -97,7 +97,7 @@ impl Mistakes {
     pub(super) fn unresolved(&mut self, path: &str, place: Place, error: LowerError) {
         let hint = match &error {
             LowerError::Undefined(name) if name.starts_with("params.") => {
-                "give it a default in spec.parameters"
+                "give it a default in spec.parameters, or a value with --set"
             }
             LowerError::Undefined(_) => "a target has address, key and labels",
             LowerError::TooLong { .. } | LowerError::ForeignSecret | LowerError::Malformed(_) => "",
@@ -128,7 +128,13 @@ impl Mistakes {
         }
     }
 
-    fn problem(&self, path: &str, (line, column): Place, message: String, hint: String) -> Problem {
+    pub(super) fn problem(
+        &self,
+        path: &str,
+        (line, column): Place,
+        message: String,
+        hint: String,
+    ) -> Problem {
         let (file, path) = (self.file.clone(), cut(path.to_owned()));
         Problem { file, line, column, path, message: cut(message), hint: cut(hint) }
     }

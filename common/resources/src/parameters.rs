@@ -1,19 +1,29 @@
-//! Replaces `$(params.NAME)` in the `spec` of a probe, so that one file serves several
-//! environments.
+//! Replaces `$(params.NAME)` in all resources, so that one file serves several environments. A
+//! reference that stays is reported.
 //!
 //! The replacement works on the parsed YAML, before the fields are read. So a reference can stand
 //! in any value, and what replaces it stays one text, whatever characters it has.
+//!
+//! The `spec` of a probe is stored with its references and their values. All other parts are stored
+//! with the values in place. A game day fills in the parameters that its scenario declares.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use probity_input::{Node, Value};
+use probity_proto::ResourceKind;
 
 use crate::define::*;
 use crate::made_nodes::{has_text, node_at, value_at, with_value};
+use crate::problem::Problem;
 use crate::read::At;
 
 const KEY: &str = "parameters";
 const REFERENCE_START: &str = "$(params.";
+/// The fields in which a game day fills in the parameters of its scenario.
+const GAME_DAY_FIELDS: [&str; 3] = ["spec.steps", "spec.load", "spec.targets"];
+/// The fields in which a server quotes the document.
+const QUOTING_FIELDS: [&str; 2] =
+    ["status", "metadata.annotations.kubectl.kubernetes.io/last-applied-configuration"];
 const PARAMETERS_MAX: usize = 100;
 /// Limit for the bytes that values add to all files together. A short file can repeat a long value
 /// many times.
@@ -32,7 +42,7 @@ pub(crate) fn declarations() -> Type<BTreeMap<String, ()>> {
 }
 
 /// Sets the default of a parameter, if the document is a probe that refers to it.
-pub(crate) fn with_default(document: Node, name: &str, value: &str) -> Node {
+fn with_default(document: Node, name: &str, value: &str) -> Node {
     let is_probe = document.get("kind").and_then(Node::text) == Some("Probe");
     if !is_probe || !has_text(&document, &format!("{REFERENCE_START}{name})")) {
         return document;
@@ -48,40 +58,109 @@ pub(crate) fn with_default(document: Node, name: &str, value: &str) -> Node {
     with_value(&document, "spec.parameters", Node::new(Value::Mapping(all), place))
 }
 
-/// The values for the probes that are read together.
+/// What has happened to the references in the files.
+#[derive(Debug, Default)]
+pub struct ParameterUse {
+    /// The names that were replaced.
+    pub names: BTreeSet<String>,
+    /// Whether one was replaced outside the `spec` of a probe, which release 0.5.0 does not do.
+    pub is_beyond_probes: bool,
+    /// The warning about the first reference that stays as text.
+    pub first_unfilled: Option<Problem>,
+}
+
+/// The values of `--set`.
+#[derive(Default, Clone, Copy)]
+pub(crate) enum Given<'v> {
+    /// The command has no such flag.
+    #[default]
+    Nothing,
+    ForOneRun(&'v BTreeMap<String, String>),
+    /// They become the defaults of probes.
+    ToStore(&'v BTreeMap<String, String>),
+}
+
+impl<'v> Given<'v> {
+    fn values(self) -> Option<&'v BTreeMap<String, String>> {
+        match self {
+            Given::Nothing => None,
+            Given::ForOneRun(values) | Given::ToStore(values) => Some(values),
+        }
+    }
+}
+
+/// The document in which a reference stands.
+#[derive(Clone, Copy)]
+struct Scope<'n> {
+    kind: Option<ResourceKind>,
+    declared: Option<&'n Node>,
+    /// Whether a reference without a value is an error. Otherwise it is a warning, because earlier
+    /// releases have stored such references as text.
+    needs_values: bool,
+}
+
+/// The values for the resources that are read together.
 #[derive(Default)]
 pub(crate) struct Parameters<'v> {
-    /// The values of `--set`. `None` if the command has no such flag.
-    given: Option<&'v BTreeMap<String, String>>,
-    /// The names that the probes refer to.
-    pub(crate) used: BTreeSet<String>,
+    given: Given<'v>,
+    pub(crate) used: ParameterUse,
+    replaced: usize,
     added_bytes: usize,
 }
 
 impl<'v> Parameters<'v> {
-    pub(crate) fn given(values: &'v BTreeMap<String, String>) -> Self {
-        Parameters { given: Some(values), ..Parameters::default() }
+    pub(crate) fn new(given: Given<'v>) -> Self {
+        Parameters { given, ..Parameters::default() }
     }
 
-    /// Returns the `spec` with its references replaced, or `None` after a mistake.
+    /// Returns a document as it is stored, or `None` after a mistake.
+    pub(crate) fn prepare(&mut self, mut document: Node, mistakes: &mut Mistakes) -> Option<Node> {
+        if let Given::ToStore(values) = self.given {
+            for (name, value) in values {
+                document = with_default(document, name, value);
+            }
+        }
+        let scope = Scope {
+            kind: document.get("kind").and_then(Node::text).and_then(ResourceKind::from_name),
+            declared: value_at(&document, "spec.parameters"),
+            needs_values: false,
+        };
+        let before = self.replaced;
+        let filled = self.fill_node(&At { path: String::new(), node: &document }, scope, mistakes);
+        self.used.is_beyond_probes |= self.replaced > before;
+        filled
+    }
+
+    /// Returns the `spec` of a probe with its references replaced, or `None` after a mistake.
     pub(crate) fn fill(&mut self, spec: &At<'_>, mistakes: &mut Mistakes) -> Option<Node> {
         let declared = spec.node.get(KEY);
-        // Stored probes without parameters can have `$(params.x)` as plain text, as in `contains`.
-        if declared.is_none() && self.given.is_none() {
-            return Some(spec.node.clone());
-        }
-        self.fill_node(spec, declared, mistakes)
+        let needs_values = declared.is_some() || matches!(self.given, Given::ForOneRun(_));
+        let scope = Scope { kind: Some(ResourceKind::Probe), declared, needs_values };
+        self.fill_node(spec, scope, mistakes)
     }
 
     fn fill_node(
         &mut self,
         at: &At<'_>,
-        declared: Option<&Node>,
+        scope: Scope<'_>,
         mistakes: &mut Mistakes,
     ) -> Option<Node> {
+        if !has_reference(at.node) {
+            return Some(at.node.clone());
+        }
+        if let Value::Mapping(entries) = &*at.node.value {
+            for (key, ..) in entries.iter().filter(|(key, ..)| key.contains(REFERENCE_START)) {
+                let message = format!("the key {key:?} stays as text");
+                self.warn(at, &message, "only a value can refer to a parameter", mistakes);
+            }
+        }
         let mut is_complete = true;
         let mut fill = |path: String, node: &Node| {
-            let filled = self.fill_node(&At { path, node }, declared, mistakes);
+            let is_filled_later = path == "spec" && scope.kind == Some(ResourceKind::Probe);
+            if is_filled_later || QUOTING_FIELDS.contains(&path.as_str()) {
+                return node.clone();
+            }
+            let filled = self.fill_node(&At { path, node }, scope, mistakes);
             is_complete &= filled.is_some();
             filled.unwrap_or_else(|| node.clone())
         };
@@ -91,53 +170,125 @@ impl<'v> Parameters<'v> {
                 Value::Sequence(items.map(|(i, n)| fill(format!("{}[{i}]", at.path), n)).collect())
             }
             Value::Mapping(entries) => {
+                let dot = if at.path.is_empty() { "" } else { "." };
                 let mut entries = entries.clone();
                 for (key, _, node) in &mut entries {
-                    *node = fill(format!("{}.{key}", at.path), node);
+                    *node = fill(format!("{}{dot}{key}", at.path), node);
                 }
                 Value::Mapping(entries)
             }
-            Value::Scalar(text, _) if text.contains(REFERENCE_START) => {
-                let filled = self.fill_text(text, declared);
-                let report = |(message, hint)| at.mistake(mistakes, message, hint);
-                Value::Scalar(filled.map_err(report).ok()?, true)
+            Value::Scalar(text, _) => {
+                let filled = self.fill_text(at, text, scope, mistakes)?;
+                if filled == *text {
+                    return Some(at.node.clone());
+                }
+                Value::Scalar(filled, true)
             }
-            Value::Scalar(..) => return Some(at.node.clone()),
         };
         is_complete.then(|| Node::new(value, at.place()))
     }
 
-    /// The error has a message and a hint.
     fn fill_text(
         &mut self,
+        at: &At<'_>,
         text: &str,
-        declared: Option<&Node>,
-    ) -> Result<String, (String, String)> {
-        let (mut filled, mut rest) = (String::new(), text);
-        while let Some((before, reference)) = rest.split_once(REFERENCE_START) {
-            let Some((name, after)) = reference.split_once(')') else {
-                return Err(("a reference has no end".into(), "expected $(params.NAME)".into()));
-            };
-            let given = self.given.and_then(|given| given.get(name)).map(String::as_str);
-            let default = || declared?.get(name)?.get("default").filter(|n| !n.is_null())?.text();
-            let Some(value) = given.or_else(default) else {
-                let mut hint = format!("set spec.parameters.{name}.default");
-                hint.extend(self.given.map(|_| format!(", or pass --set {name}=VALUE")));
-                return Err((format!("$(params.{name}) has no value"), hint));
-            };
-            if value.contains(REFERENCE_START) {
-                let message = format!("the value of $(params.{name}) refers to a parameter");
-                return Err((message, "write the whole value".into()));
+        scope: Scope<'_>,
+        mistakes: &mut Mistakes,
+    ) -> Option<String> {
+        let mut parts = text.split(REFERENCE_START);
+        let mut filled = parts.next().unwrap_or_default().to_owned();
+        for part in parts {
+            let (name, after) = part.split_once(')').unwrap_or_default();
+            match value_of(name, &at.path, self.given, scope) {
+                Ok(Some(value)) => {
+                    self.count(at, name, value, mistakes)?;
+                    filled.extend([value, after]);
+                    continue;
+                }
+                Ok(None) => {}
+                Err((message, hint)) if scope.needs_values => {
+                    at.mistake(mistakes, message, hint);
+                    return None;
+                }
+                Err((message, hint)) => {
+                    self.warn(at, &format!("{message}, and stays as text"), &hint, mistakes);
+                }
             }
-            self.added_bytes += value.len();
-            if self.added_bytes > ADDED_BYTES_MAX {
-                let message = format!("parameters add more than {} MiB", ADDED_BYTES_MAX >> 20);
-                return Err((message, "use fewer references, or shorter values".into()));
-            }
-            self.used.insert(name.to_owned());
-            filled.extend([before, value]);
-            rest = after;
+            filled.extend([REFERENCE_START, part]);
         }
-        Ok(filled + rest)
+        Some(filled)
+    }
+
+    /// Records the use of a value. Returns `None` after a mistake.
+    fn count(
+        &mut self,
+        at: &At<'_>,
+        name: &str,
+        value: &str,
+        mistakes: &mut Mistakes,
+    ) -> Option<()> {
+        if value.contains(REFERENCE_START) {
+            let message = format!("the value of $(params.{name}) refers to a parameter");
+            at.mistake(mistakes, message, "write the whole value");
+            return None;
+        }
+        self.added_bytes += value.len();
+        if self.added_bytes > ADDED_BYTES_MAX {
+            let message = format!("parameters add more than {} MiB", ADDED_BYTES_MAX >> 20);
+            at.mistake(mistakes, message, "use fewer references, or shorter values");
+            return None;
+        }
+        self.replaced += 1;
+        self.used.names.insert(name.to_owned());
+        Some(())
+    }
+
+    fn warn(&mut self, at: &At<'_>, message: &str, hint: &str, mistakes: &mut Mistakes) {
+        mistakes.warn(&at.path, at.place(), message, hint);
+        self.used.first_unfilled.get_or_insert_with(|| {
+            mistakes.problem(&at.path, at.place(), message.to_owned(), hint.to_owned())
+        });
+    }
+}
+
+/// The value of a parameter at `path`, or `None` if a game day fills it in. The error has a message
+/// and a hint.
+fn value_of<'a>(
+    name: &str,
+    path: &str,
+    given: Given<'a>,
+    scope: Scope<'a>,
+) -> Result<Option<&'a str>, (String, String)> {
+    if name.is_empty() {
+        return Err(("a reference is incomplete".into(), "expected $(params.NAME)".into()));
+    }
+    let declaration = scope.declared.and_then(|all| all.get(name));
+    if scope.kind == Some(ResourceKind::Scenario) && declaration.is_some() {
+        if GAME_DAY_FIELDS.iter().any(|field| path.starts_with(field)) {
+            return Ok(None);
+        }
+        let hint = "a game day fills in its parameters only in steps, load and targets";
+        return Err((format!("$(params.{name}) has no value here"), hint.into()));
+    }
+    let set = given.values().and_then(|all| all.get(name)).map(String::as_str);
+    if let Some(value) = set.or_else(|| value_at(declaration?, "default")?.text()) {
+        return Ok(Some(value));
+    }
+    let mut hint = "write the value".to_owned();
+    if scope.kind == Some(ResourceKind::Probe) {
+        hint = format!("set spec.parameters.{name}.default");
+    }
+    hint.extend(given.values().map(|_| format!(", or pass --set {name}=VALUE")));
+    Err((format!("$(params.{name}) has no value"), hint))
+}
+
+/// Whether any key or value at or below a node has a reference.
+fn has_reference(node: &Node) -> bool {
+    match &*node.value {
+        Value::Sequence(items) => items.iter().any(has_reference),
+        Value::Mapping(entries) => entries
+            .iter()
+            .any(|(key, _, value)| key.contains(REFERENCE_START) || has_reference(value)),
+        Value::Scalar(text, _) => text.contains(REFERENCE_START),
     }
 }

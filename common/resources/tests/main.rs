@@ -9,6 +9,7 @@ mod import_slos;
 mod maintenance_mistakes;
 mod manifests;
 mod openslo;
+mod parameters;
 mod probe_mistakes;
 mod promql;
 mod proposals;

@@ -9,7 +9,7 @@ fn problems(kind: &str, metadata: &str, spec: &str) -> String {
          {{apiVersion: probity.dev/v1, kind: {kind}, metadata: {{{metadata}}}, spec: {{{spec}}}}}"
     );
     let file = SourceFile { name: "a.yaml".to_owned(), text };
-    let parsed = parse_any(&[file], "shop", ["platform".to_owned()].into());
+    let parsed = parse_any(&[file], "shop", &[].into(), ["platform".to_owned()].into());
     Vec::from_iter(parsed.problems.into_iter().map(|problem| problem.path)).join(" ")
 }
 

@@ -111,3 +111,26 @@ fn review_knows_the_failures_and_the_tokens_of_jobs() {
         assert!(ran.code == code && ran.out.contains(words), "{ran:?}");
     }
 }
+
+#[test]
+fn parameter_in_a_label_needs_a_value() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let cluster = Cluster::start(dir.path(), 1);
+    let path = dir.path().join("a.yaml");
+    std::fs::write(&path, FILES.replace("team: web", "team: $(params.team)")).expect("a file");
+
+    for (command, code, words) in [
+        ("validate --set team=web", 0, "3 resources are valid"),
+        ("validate", 0, "$(params.team) has no value"),
+        ("validate --set taem=web", 2, "no resource refers to $(params.taem)"),
+        ("apply --strict", 1, "or pass --set team=VALUE"),
+        ("apply --strict --set team=web", 0, "PASSED"),
+    ] {
+        let line = format!("{command} --set host=127.0.0.1:1 -f {}", path.display());
+        let ran = cluster.client.run(&Vec::from_iter(line.split(' ')));
+
+        assert_eq!(ran.code, code, "{command}: {ran:?}");
+        assert!(ran.out.contains(words) || ran.err.contains(words), "{command}: {ran:?}");
+    }
+    assert!(cluster.client.run(&["get", "probes", "-l", "team=web"]).out.contains("shop"));
+}

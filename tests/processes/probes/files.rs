@@ -144,7 +144,7 @@ fn mistakes_run_nothing() {
     let unset = format!("{WEB}, http: {{expect: {{body: [{{notContains: $(params.v)}}]}}}}");
     let secret = |name| format!("{WEB}, http: {{auth: {{bearer: {{secretRef: {name}}}}}}}");
     for (spec, flag, expected) in [
-        (WEB, "--set=hots=x", "no probe refers to $(params.hots) (known: host)"),
+        (WEB, "--set=hots=x", "no resource refers to $(params.hots) (known: host)"),
         (WEB, "--set=host=", "--set host= has no value"),
         (WEB, "--set=host=a..b", "can never be reached"),
         (WEB, "--selector=id=other", "no Probe with the labels id=other"),
