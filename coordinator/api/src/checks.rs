@@ -318,6 +318,7 @@ pub fn detail(d: RunDetail) -> wire::Run {
         reason: d.reason().into(),
         message: text(&d.message),
         http_status: Some(d.http_status).filter(|status| *status != 0),
+        body_excerpt: text(&d.body_excerpt),
         trace_id: text(&d.trace_id),
         output: text(&d.output),
         step: d.journey.as_ref().and_then(|journey| text(&journey.step)),

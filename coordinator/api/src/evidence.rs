@@ -85,9 +85,11 @@ pub(crate) fn outage(outage: Outage) -> wire::Outage {
 }
 
 pub(crate) fn explanation(words: &Words) -> wire::Explanation {
+    let run = words.observed.as_ref().and_then(|observed| observed.run.as_ref());
     wire::Explanation {
         headline: words.headline.clone(),
         facts: words.facts.iter().map(fact).collect(),
+        body_excerpt: run.and_then(|run| text(&run.body_excerpt)),
         rollback: words.rollback.clone(),
         next_step: text(&words.next_step),
         second_looks: second_looks(words),

@@ -194,7 +194,12 @@ fn why(site: &Site, view: &Incident) -> Markup {
         section.o3 {
             h2 { "Why" }
             @if let Some((kind, run)) = bad { (ladder(kind, run)) }
-            dl.facts { @for line in facts.filter(|line| !is_shown(&line.kind)) { (fact(line)) } }
+            dl.facts {
+                @if let Some(body) = explanation.and_then(|words| words.body_excerpt.as_ref()) {
+                    div { dt { "Response" } dd { (text(body)) } }
+                }
+                @for line in facts.filter(|line| !is_shown(&line.kind)) { (fact(line)) }
+            }
             (looks(second_looks, now))
             ul.ev {
                 @if bad.is_some() && !fine.is_empty() {

@@ -111,6 +111,9 @@ pub struct Explanation {
     pub headline: String,
     /// The lines of the description.
     pub facts: Vec<Fact>,
+    /// The start of the error response: the current one, or else the one when the alert fired.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub body_excerpt: Option<String>,
     /// How to undo the change that most likely caused the problem.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rollback: Option<String>,

@@ -35,6 +35,7 @@ mod slos;
 mod time;
 mod timelines;
 mod uptime;
+pub mod why;
 mod words;
 mod zones;
 

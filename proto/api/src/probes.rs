@@ -283,6 +283,11 @@ words! {
 }
 
 impl Check {
+    /// The key of the target, if the probe has `targets`.
+    pub fn target_key(&self) -> Option<&str> {
+        self.check.splitn(3, '/').nth(2)
+    }
+
     /// Whether some probers cannot reach the target, although others can.
     pub fn has_broken_path(&self) -> bool {
         self.findings.iter().any(|finding| finding.what == FindingKind::PathBroken)

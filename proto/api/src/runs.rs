@@ -38,6 +38,9 @@ pub struct Run {
     /// With `status_mismatch`: the HTTP status that the target sent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub http_status: Option<u32>,
+    /// The start of the body that came with an error status.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub body_excerpt: Option<String>,
     /// The id of the run's trace.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trace_id: Option<String>,

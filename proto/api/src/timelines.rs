@@ -13,6 +13,9 @@ use crate::words::words;
 pub struct ZoneTimeline {
     /// The name of the zone. It is empty for a job, and for probers without a zone.
     pub zone: String,
+    /// The current state of the check in this zone. Absent for a job.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub condition: Option<ZoneCondition>,
     /// The latest 60 runs of each current prober, and their repeats, oldest first.
     pub runs: Vec<RecentRun>,
     /// The latest periods in which the zone failed, oldest first.
@@ -69,5 +72,27 @@ words! {
         Extra = "extra",
         /// A second look repeated the run with the same time.
         Repeats = "repeats",
+    }
+}
+
+words! {
+    /// How a check stands in one zone.
+    ZoneCondition {
+        /// The check works.
+        Up = "up",
+        /// The check fails.
+        Down = "down",
+        /// The zone has no vote: it is new, or its runs are missed.
+        Unknown = "unknown",
+        /// All its probers are silent.
+        Silent = "silent",
+        /// Its probers are sick.
+        Sick = "sick",
+        /// The check has worked only in other zones.
+        NeverWorked = "never worked",
+        /// Its hosts lack something that the check needs, such as a secret.
+        CannotRun = "cannot run",
+        /// The probe lists the zone, but no suitable prober is known there.
+        NoProber = "no prober",
     }
 }

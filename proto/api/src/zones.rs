@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::probes::{Verdict, Voter};
 use crate::runs::Outcome;
 use crate::time::OptionalTime;
-use crate::words::words;
+use crate::timelines::ZoneCondition;
 
 /// One page of the table of checks and zones. The counts cover all pages.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
@@ -95,28 +95,6 @@ pub struct ZoneCell {
     /// The duration of the newest run, if that was good.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub duration_seconds: Option<f64>,
-}
-
-words! {
-    /// How a check stands in one zone.
-    ZoneCondition {
-        /// The check works.
-        Up = "up",
-        /// The check fails.
-        Down = "down",
-        /// The zone has no vote: it is new, or its runs are missed.
-        Unknown = "unknown",
-        /// All its probers are silent.
-        Silent = "silent",
-        /// Its probers are sick.
-        Sick = "sick",
-        /// The check has worked only in other zones.
-        NeverWorked = "never worked",
-        /// Its hosts lack something that the check needs, such as a secret.
-        CannotRun = "cannot run",
-        /// The probe lists the zone, but no suitable prober is known there.
-        NoProber = "no prober",
-    }
 }
 
 /// The checks that lack one zone for one cause.

@@ -11,7 +11,7 @@ pub(super) fn is_gap(view: &ZoneView<'_>) -> bool {
     !matches!(view.condition, Condition::Up | Condition::Down | Condition::Unknown)
 }
 
-pub(super) fn cell(view: &ZoneView<'_>) -> ZoneCell {
+pub(crate) fn cell(view: &ZoneView<'_>) -> ZoneCell {
     let newest = view.newest.map(VoterRecord::last_reason);
     let (condition, reason) = match view.condition {
         Condition::Up => (ZoneCondition::Up, None),

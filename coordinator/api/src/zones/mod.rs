@@ -1,6 +1,6 @@
 //! Reads how checks stand in their zones: the table, the gaps for `status`, and regional outages.
 
-mod cells;
+pub(crate) mod cells;
 pub(crate) mod gaps;
 pub mod names;
 pub(crate) mod table;

@@ -1,0 +1,106 @@
+//! The steps from an alert rule to its notifications. An inactive rule, an active alert and a past
+//! episode all become an [`AlertStep`].
+
+use jiff::Timestamp;
+use serde_json::Value;
+
+use crate::alerts::{Acknowledged, Alert, AlertReach, AlertState, Delivery, Episode, Hold};
+use crate::evidence::{EpisodeEventKind, Explanation};
+use crate::objects::Object;
+
+/// The conditions of a probe's alerts, each with the default name of its rule.
+const CONDITIONS: [(&str, &str); 4] = [
+    ("downFor", "down"),
+    ("certificateExpiresWithin", "certificate"),
+    ("slowerThan", "slow"),
+    ("warningFor", "warning"),
+];
+
+/// One alert, and its notifications.
+#[derive(Debug, Clone, Default)]
+pub struct AlertStep {
+    /// The name, such as `probe:shop/down`.
+    pub name: String,
+    /// The state.
+    pub state: AlertState,
+    /// When the alert entered this state.
+    pub since: Option<Timestamp>,
+    /// The number of its incident.
+    pub incident: Option<u64>,
+    /// The condition as the probe writes it, such as `downFor: 1m`.
+    pub condition: Option<String>,
+    /// The text of the notifications.
+    pub explanation: Option<Explanation>,
+    /// What suppresses the notifications, or would do so.
+    pub holds: Vec<Hold>,
+    /// The delivery to each receiver.
+    pub deliveries: Vec<Delivery>,
+    /// The routing of the rule, if it is known.
+    pub reach: Option<AlertReach>,
+    /// Present if a user has acknowledged the alert.
+    pub acknowledged: Option<Acknowledged>,
+}
+
+impl From<&Object<Alert>> for AlertStep {
+    fn from(Object { metadata, status, .. }: &Object<Alert>) -> AlertStep {
+        AlertStep {
+            name: metadata.name.clone(),
+            state: status.state.clone(),
+            since: status.since,
+            incident: status.incident,
+            explanation: status.explanation.clone(),
+            holds: status.held_by.clone(),
+            deliveries: status.receivers.clone(),
+            acknowledged: status.acknowledged.clone(),
+            ..AlertStep::default()
+        }
+    }
+}
+
+impl From<&Episode> for AlertStep {
+    fn from(episode: &Episode) -> AlertStep {
+        let mut deliveries = episode.receivers.clone();
+        // The timeline outlives the outbox.
+        for event in episode.timeline.iter().filter(|e| e.kind == EpisodeEventKind::Notified) {
+            let Some(receiver) = event.receiver.clone() else { continue };
+            if deliveries.iter().all(|known| known.receiver != receiver) {
+                deliveries.push(Delivery {
+                    receiver,
+                    delivered: true,
+                    first_delivered_at: Some(event.at),
+                    ..Delivery::default()
+                });
+            }
+        }
+        AlertStep {
+            name: format!("{}/{}", episode.slo, episode.rule),
+            state: episode.state.clone(),
+            since: episode.resolved_at.or(episode.cooling_since).or(Some(episode.fired_at)),
+            incident: Some(episode.incident),
+            explanation: episode.explanation.clone(),
+            deliveries,
+            acknowledged: episode.acknowledged.clone(),
+            ..AlertStep::default()
+        }
+    }
+}
+
+impl AlertStep {
+    /// Whether this is the alert of a probe's rule, for any of its targets.
+    pub(super) fn is_of(&self, probe: &str, rule: &str) -> bool {
+        self.name.starts_with(&format!("probe:{probe}/"))
+            && self.name.rsplit('/').next() == Some(rule)
+    }
+}
+
+/// Finds the condition of a rule in the `spec` of a probe.
+pub(super) fn find_condition(spec: &Value, rule: &str) -> Option<String> {
+    spec["alerts"].as_array()?.iter().find_map(|alert| {
+        let (field, default) =
+            CONDITIONS.into_iter().find(|(field, _)| !alert[*field].is_null())?;
+        if alert["name"].as_str().unwrap_or(default) != rule {
+            return None;
+        }
+        Some(format!("{field}: {}", alert[field].as_str()?))
+    })
+}
