@@ -45,6 +45,8 @@ pub(crate) struct Api {
     pub(crate) web_scheme: &'static str,
     servers: String,
     stale: bool,
+    /// A command can make several reads, and prints the note of `--stale` once.
+    has_noted_staleness: bool,
 }
 
 impl Api {
@@ -70,6 +72,7 @@ impl Api {
             web_scheme: if settings.tls_dir.is_some() { "https" } else { "http" },
             servers: settings.server.join(", "),
             stale: settings.stale,
+            has_noted_staleness: false,
         })
     }
 
@@ -90,13 +93,7 @@ impl Api {
 
     /// The path of one object in the read API.
     pub(crate) fn item_path(&self, kind: Kind, name: &str) -> String {
-        // The name of an alert is slo/rule, and its slash must not be encoded.
-        let name = name.split('/').map(encode).collect::<Vec<_>>().join("/");
-        if kind.is_namespaced() {
-            format!("/api/v1/{}/{}/{name}", kind.plural(), encode(&self.namespace))
-        } else {
-            format!("/api/v1/{}/{name}", kind.plural())
-        }
+        item_path(kind, &self.namespace, name)
     }
 
     /// The path and the query of a list of the objects in the current namespace.
@@ -121,7 +118,8 @@ impl Api {
             let more = self.page(&format!("{path}{joint}continue={from}")).await?;
             append(&mut value, more);
         }
-        if self.stale {
+        if self.stale && !self.has_noted_staleness {
+            self.has_noted_staleness = true;
             print_err!("{}", staleness(&parse(&value["asOf"])?));
         }
         Ok(value)
@@ -133,6 +131,19 @@ impl Api {
         let request = ReadRequest { path: path.to_owned(), stale: self.stale };
         let reply = self.operator.read(async |mut c| c.read(request.clone()).await).await;
         json(reply.map_err(|s| self.fail(&s))?)
+    }
+
+    /// Like [`Api::page`], but returns `None` if the object is missing or hidden from the user.
+    pub(crate) async fn find(&mut self, path: &str) -> Result<Option<Value>, Fail> {
+        let request = ReadRequest { path: path.to_owned(), stale: self.stale };
+        let reply = self.operator.read(async |mut c| c.read(request.clone()).await).await;
+        match reply {
+            Ok(reply) => json(reply).map(Some),
+            Err(status) if [Code::NotFound, Code::PermissionDenied].contains(&status.code()) => {
+                Ok(None)
+            }
+            Err(status) => Err(self.fail(&status)),
+        }
     }
 
     /// Watches a path: the result arrives again whenever it has changed.
@@ -212,6 +223,17 @@ impl Api {
         };
         // The message may repeat text from other sources, so it is printed as one line.
         Fail::new(code, printable(&message))
+    }
+}
+
+/// The path of an object in any namespace.
+pub(crate) fn item_path(kind: Kind, namespace: &str, name: &str) -> String {
+    // The name of an alert is slo/rule, and its slash must not be encoded.
+    let name = name.split('/').map(encode).collect::<Vec<_>>().join("/");
+    if kind.is_namespaced() {
+        format!("/api/v1/{}/{}/{name}", kind.plural(), encode(namespace))
+    } else {
+        format!("/api/v1/{}/{name}", kind.plural())
     }
 }
 
@@ -350,6 +372,7 @@ mod tests {
             web_scheme,
             servers: "c1:7601".to_owned(),
             stale: false,
+            has_noted_staleness: false,
         }
     }
 

@@ -29,9 +29,11 @@ mod runner;
 mod server;
 mod slo;
 mod slo_export;
+mod token;
 #[cfg_attr(not(target_os = "linux"), allow(dead_code))]
 mod up;
 mod uptime;
+mod verbs;
 mod zones;
 
 use std::path::PathBuf;
@@ -68,26 +70,15 @@ pub(crate) use runner::{RunnerArgs, RunnerCommand};
 pub(crate) use server::{ProberArgs, ServerArgs};
 pub(crate) use slo::SloCommand;
 pub(crate) use slo_export::SloExportCommand;
+pub(crate) use token::TokenCommand;
 pub(crate) use up::UpArgs;
 pub(crate) use uptime::UptimeArgs;
+pub(crate) use verbs::{AckArgs, DeleteArgs, GetArgs, NameArgs, PauseArgs};
 pub(crate) use zones::ZonesArgs;
 
-/// Check services from several places, alert when they fail too often, and test the alerts with
-/// injected faults.
+/// Monitor services from several zones, and test the alerts with injected faults.
 #[derive(Debug, Parser)]
-#[command(
-    name = "probity",
-    version,
-    propagate_version = true,
-    after_help = "Examples:\n  probity up example.com --notify URL       monitor a site, and \
-        send its alerts to a chat\n  probity up --demo                         run a complete \
-        system with a demo shop on this machine\n  \
-        probity probe https://example.com         run a single \
-        probe; needs no server\n  probity apply -f probes.yaml              apply probes to a \
-        cluster\n  probity get probes -w                     watch their state\n  probity gameday \
-        run shop-outage           inject a fault, and check that the alert fires\n\nExit codes: 0 \
-        success, 1 negative result, 2 usage error, 3 cluster unreachable or without quorum."
-)]
+#[command(name = "probity", version, propagate_version = true)]
 pub(crate) struct Cli {
     #[command(flatten)]
     pub(crate) global: Global,
@@ -168,6 +159,7 @@ pub(crate) enum Command {
     Validate(ValidateArgs),
     /// List resources, and other objects such as alerts and members
     #[command(
+        visible_aliases = ["list", "ls"],
         after_help = format!(
             "Examples:\n  probity get probes -w\n  probity get slos -A -o wide\n  probity get \
              probe shop-http -o yaml\n\nKinds: {}",
@@ -175,16 +167,31 @@ pub(crate) enum Command {
         )
     )]
     Get(GetArgs),
-    /// Show all details of one object
-    #[command(after_help = "Example:\n  probity describe probe shop-http")]
-    Describe(OneArgs),
+    /// Show one object in detail, and why it paged or did not
+    #[command(after_help = "Examples:\n  probity describe shop\n  probity describe incident/12")]
+    Describe(NameArgs),
+    /// Run a stored probe now; exits with 1 unless all runs succeed
+    Run(NameArgs),
+    /// Stop running a probe for a while
+    Pause(PauseArgs),
+    /// End the pause of a probe
+    Resume(NameArgs),
+    /// Acknowledge an incident, which ends its reminders and escalation
+    Ack(AckArgs),
+    /// Mute the notifications of a probe, an SLO, an alert or an incident
+    #[command(after_help = "Examples:\n  probity silence shop --for 30m\n  probity silence \
+        --match severity=ticket --for 1d\n  probity get silences\n  probity delete silence s-3")]
+    Silence(SilenceArgs),
+    /// Create, list and revoke access tokens
+    #[command(subcommand)]
+    Token(TokenCommand),
     /// Show how each check stands in each zone, trouble first
     Zones(ZonesArgs),
     /// Show the bad runs and the latency of a probe over time
     History(HistoryArgs),
     /// Show the uptime and the outages of all probes in a month
     Uptime(UptimeArgs),
-    /// Delete resources
+    /// Delete resources, silences or stopped probers
     #[command(
         after_help = "Examples:\n  probity delete probe shop-http shop-tcp\n  probity delete \
             -f monitoring/"
@@ -214,10 +221,10 @@ pub(crate) enum Command {
             probity audit -o json"
     )]
     Audit(AuditArgs),
-    /// Show and acknowledge incidents: the alerts of one outage together
+    /// Add notes to incidents; see also `get incidents`, `describe`, `ack` and `silence`
     #[command(subcommand)]
     Incident(IncidentCommand),
-    /// Show, acknowledge and silence alerts
+    /// Check the routing of alerts; see also `get alerts`, `describe`, `ack` and `silence`
     #[command(subcommand)]
     Alert(AlertCommand),
     /// Explain service level objectives and their error budgets
@@ -226,7 +233,7 @@ pub(crate) enum Command {
     /// Run game days: inject the faults of a scenario, and measure their effects
     #[command(subcommand, name = "gameday")]
     GameDay(GameDayCommand),
-    /// Find out which failures would wake somebody, by showing them to copies of a probe
+    /// Find out which failures would page, by simulating them for a probe
     Drill(DrillArgs),
     /// Inject faults into this host, and undo them; needs no cluster
     #[command(subcommand)]
@@ -304,50 +311,6 @@ pub(crate) struct ShopArgs {
     /// Address of the DNS service (UDP and TCP)
     #[arg(long, default_value = "127.0.0.1:18053", value_name = "ADDR")]
     pub(crate) dns: std::net::SocketAddr,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct GetArgs {
-    /// Kind of the objects, singular or plural
-    pub(crate) kind: String,
-    /// Name of one object [default: all]
-    pub(crate) name: Option<String>,
-    /// Include all namespaces
-    #[arg(short = 'A', long)]
-    pub(crate) all_namespaces: bool,
-    /// List only resources or probers with these labels, such as team=shop,env=prod
-    #[arg(short = 'l', long, value_name = "SELECTOR")]
-    pub(crate) selector: Option<String>,
-    /// Keep running, and show changes
-    #[arg(short, long)]
-    pub(crate) watch: bool,
-    /// Print resources for editing: as they were written, without status and namespace
-    #[arg(long, conflicts_with_all = ["watch", "all_namespaces"])]
-    pub(crate) export: bool,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct OneArgs {
-    /// Kind of the object
-    pub(crate) kind: String,
-    /// Name of the object
-    pub(crate) name: String,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct DeleteArgs {
-    /// Kind of the objects
-    #[arg(required_unless_present = "file")]
-    pub(crate) kind: Option<String>,
-    /// Names of the objects; if one cannot be deleted, none is deleted
-    #[arg(value_name = "NAME", required_unless_present = "file")]
-    pub(crate) names: Vec<String>,
-    /// Delete the resources in this file or directory; use `-` for standard input; repeatable
-    #[arg(short, long, value_name = "PATH", conflicts_with_all = ["kind", "names"])]
-    pub(crate) file: Vec<PathBuf>,
-    /// Also delete an SLO's error budget history now; by default it is kept for one SLO window
-    #[arg(long)]
-    pub(crate) purge: bool,
 }
 
 #[derive(Debug, Args)]

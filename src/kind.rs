@@ -32,7 +32,7 @@ impl Kind {
     pub(crate) const MAINTENANCE: Kind = Kind::Resource(ResourceKind::Maintenance);
 
     /// All kinds, in the order in which help texts and error messages list them.
-    fn all() -> impl Iterator<Item = Kind> {
+    pub(crate) fn all() -> impl Iterator<Item = Kind> {
         ResourceKind::ALL.into_iter().map(Kind::Resource).chain([
             Kind::Prober,
             Kind::Member,
@@ -79,6 +79,33 @@ impl Kind {
         }
     }
 
+    pub(crate) fn singular(self) -> &'static str {
+        if let Kind::Resource(kind) = self {
+            return kind.singular();
+        }
+        self.plural().trim_end_matches('s')
+    }
+
+    /// Whether a name can mean such an object without its kind. The other kinds have a sequence
+    /// number, or the name of another object.
+    pub(crate) fn has_own_names(self) -> bool {
+        !matches!(
+            self,
+            Kind::Drill
+                | Kind::Undelivered
+                | Kind::Event
+                | Kind::Audit
+                | Kind::Annotation
+                | Kind::Revocation
+        )
+    }
+
+    /// Whether the read API lacks a path for one such object.
+    pub(crate) fn is_only_listed(self) -> bool {
+        matches!(self, Kind::Episode | Kind::Fault | Kind::Token)
+            || (!self.has_own_names() && self != Kind::Drill)
+    }
+
     /// Whether the paths of such objects name a namespace.
     pub(crate) fn is_namespaced(self) -> bool {
         !matches!(self, Kind::Prober | Kind::Member | Kind::Audit | Kind::Token | Kind::Revocation)
@@ -86,10 +113,13 @@ impl Kind {
 
     /// Finds the kind that a word on the command line stands for.
     pub(crate) fn parse(word: &str) -> Result<Kind, Fail> {
-        let lower = word.to_ascii_lowercase();
+        let lower = word.to_ascii_lowercase().replace('-', "");
+        if ["check", "checks", "monitor", "monitors"].contains(&lower.as_str()) {
+            return Ok(Kind::PROBE);
+        }
         let is_meant = |kind: &Kind| match kind {
-            Kind::Resource(kind) => ResourceKind::from_word(word) == Some(*kind),
-            other => [other.plural(), other.plural().trim_end_matches('s')].contains(&&*lower),
+            Kind::Resource(kind) => ResourceKind::from_word(&lower) == Some(*kind),
+            other => [other.plural(), other.singular()].contains(&&*lower),
         };
         Kind::all().find(is_meant).ok_or_else(|| {
             Fail::misuse(format!("unknown kind {word:?} (known: {})", Kind::list(", ")))
@@ -107,6 +137,8 @@ mod tests {
             ("SLO", Some(Kind::SLO)),
             ("policies", Some(Kind::Resource(ResourceKind::BurnRatePolicy))),
             ("probes", Some(Kind::PROBE)),
+            ("monitors", Some(Kind::PROBE)),
+            ("game-days", Some(Kind::GameDay)),
             ("prober", Some(Kind::Prober)),
             ("GameDays", Some(Kind::GameDay)),
             ("audit", Some(Kind::Audit)),

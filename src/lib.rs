@@ -8,7 +8,9 @@ mod allocator;
 mod api;
 mod args;
 mod cells;
+mod client;
 mod cmd;
+mod guess;
 mod kind;
 mod local_up;
 mod outcome;
@@ -22,12 +24,42 @@ mod trace;
 use std::process::ExitCode;
 
 use clap::Parser;
+use clap::error::ErrorKind;
 
 pub(crate) use outcome::{Fail, Outcome, exit};
 
 /// The tree of all subcommands and flags.
 pub fn command_line() -> clap::Command {
     <args::Cli as clap::CommandFactory>::command()
+}
+
+/// Parses the command line. If the user probably meant another command, prints that one.
+fn parse_arguments() -> Option<args::Cli> {
+    let typed = std::env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned());
+    let typed = Vec::from_iter(typed);
+    let print_tip = |command: &str| {
+        output::print_err!("tip: did you mean `{} {command}`?", output::invoked());
+    };
+    let error = match args::Cli::try_parse() {
+        Ok(cli) => {
+            if guess::is_doubtful(&cli.command, &typed)
+                && let Some(command) = guess::suggest(&typed)
+            {
+                print_tip(&command);
+            }
+            return Some(cli);
+        }
+        Err(error) => error,
+    };
+    if matches!(error.kind(), ErrorKind::InvalidSubcommand | ErrorKind::UnknownArgument)
+        && let Some(command) = guess::suggest(&typed)
+    {
+        output::print_error(error.to_string().lines().next().unwrap_or_default());
+        print_tip(&command);
+        return None;
+    }
+    // Only a call that ends with help or an error pays for rendering the groups.
+    args::help::grouped(command_line()).try_get_matches().err().unwrap_or(error).exit()
 }
 
 /// Runs the command given on the command line, and returns its exit code. `commit` is the commit
@@ -38,10 +70,7 @@ pub fn run(commit: Option<&str>) -> ExitCode {
     {
         return code;
     }
-    let cli = args::Cli::try_parse().unwrap_or_else(|error| {
-        // Only a call that ends with help or an error pays for rendering the groups.
-        args::help::grouped(command_line()).try_get_matches().err().unwrap_or(error).exit()
-    });
+    let Some(cli) = parse_arguments() else { return ExitCode::from(exit::MISUSE) };
     allocator::configure(&cli.command);
     let runtime = match runtime::start(&cli.command) {
         Ok(runtime) => runtime,

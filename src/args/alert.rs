@@ -65,11 +65,16 @@ pub(crate) struct NamespacesArgs {
     pub(crate) all_namespaces: bool,
 }
 
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 pub(crate) struct SilenceArgs {
-    /// An alert as SLO/RULE, or an SLO with all its alerts
-    #[arg(value_name = "SLO[/RULE]", required_unless_present = "labels")]
+    /// A name such as shop, shop/down or incident/12; or a kind, if NAME follows
+    #[arg(value_name = "OBJECT", required_unless_present = "labels")]
     pub(crate) alert: Option<String>,
+    /// The name, after a kind
+    pub(crate) name: Option<String>,
+    /// The key of the target, if the name is that of one target of a probe.
+    #[arg(skip)]
+    pub(crate) target: Option<String>,
     /// Silence alerts with these labels, such as service=shop,severity=ticket; `alert explain`
     /// shows an alert's labels
     #[arg(long = "match", value_name = "LABELS")]

@@ -25,13 +25,11 @@ pub(crate) enum CaCommand {
     #[command(after_help = "Example:\n  probity ca issue --dir ./tls --coordinator \
             c4=c4.example.com --out ./tls/c4")]
     Issue(CaIssueArgs),
-    /// Create an access token for one purpose: to enrol once for a certificate, to log in, to
-    /// read the cluster's data, or to add annotations
+    /// Create a token to enrol once for a certificate; `token create` makes all other tokens
     #[command(
         after_help = "Examples:\n  probity ca token --prober edge-3 > token\n  probity ca token \
             --client anna=operator:shop,chaos:shop,viewer\n  probity ca token --coordinator \
-            c4=c4.example.com --valid 10m\n  probity ca token --read grafana=viewer:shop --valid \
-            90d"
+            c4=c4.example.com --valid 10m"
     )]
     Token(CaTokenArgs),
     /// Enrol with a token: creates a key on this machine, and gets its certificate from the cluster
@@ -91,7 +89,7 @@ pub(crate) struct CaInitArgs {
     pub(crate) days: u32,
 }
 
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 #[command(group = clap::ArgGroup::new("who").required(true))]
 pub(crate) struct CaTokenArgs {
     /// Create a token for a prober with this name
@@ -182,7 +180,7 @@ pub(crate) struct CaSignArgs {
     pub(crate) days: u32,
 }
 
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 pub(crate) struct CaRevokeArgs {
     /// Name of a prober, coordinator or user, serial number of a certificate, or a token or its id.
     /// A hexadecimal value is read as a serial number if it is long or has colons

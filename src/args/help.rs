@@ -1,54 +1,72 @@
-//! Groups the commands in `probity --help`, with the everyday ones first.
+//! Fits `probity --help` on one screen: it describes the everyday commands, and names the rest.
 //!
-//! clap has one heading for all subcommands. So it renders each group as the help of a command of
-//! its own, and the results go into the template of the real one.
+//! Superseded spellings are hidden only from the help and the suggestions. They keep working, so
+//! the reference and the recorded surface still have them.
 
 use clap::Command;
 
+/// A heading, and the names of its commands.
+type Group = (&'static str, &'static [&'static str]);
+
+const EVERYDAY: [Group; 4] = [
+    ("Start", &["up", "add", "probe"]),
+    ("Inspect", &["status", "get", "describe", "top", "uptime"]),
+    ("Change", &["apply", "edit", "delete", "run", "pause", "resume"]),
+    ("Operate", &["ack", "silence", "drill", "gameday", "token", "backup"]),
+];
+
 /// A command that no group names is in the last one.
-const GROUPS: [(&str, &[&str]); 7] = [
-    ("Start", &["up", "add", "probe", "status", "top", "zones", "get", "describe"]),
-    (
-        "Alerts",
-        &[
-            "incident",
-            "alert",
-            "maintenance",
-            "receiver",
-            "slo",
-            "history",
-            "uptime",
-            "annotate",
-            "events",
-        ],
-    ),
-    ("Files", &["apply", "diff", "validate", "delete", "explain", "import", "targets"]),
-    ("Test alerts with failures", &["drill", "gameday", "fault", "halt", "proxy", "shop"]),
+const MORE: [Group; 7] = [
+    ("Reports", &["zones", "history", "slo", "events", "audit"]),
+    ("Alerts", &["maintenance", "annotate", "receiver", "alert", "incident"]),
+    ("Files", &["diff", "validate", "explain", "import", "targets"]),
+    ("Faults", &["fault", "halt", "proxy", "shop"]),
     ("Servers", &["coordinator", "prober", "runner", "operator", "injector", "blackbox"]),
-    (
-        "Clusters and access",
-        &["invite", "join", "cluster", "backup", "restore", "ca", "context", "audit"],
-    ),
+    ("Clusters", &["invite", "join", "cluster", "restore", "ca", "context"]),
     ("Other", &[]),
 ];
+
+/// The subcommands that a top-level verb replaces.
+const SUPERSEDED: [Group; 4] = [
+    ("alert", &["list", "history", "undelivered", "ack", "silence", "silences", "unsilence"]),
+    ("incident", &["list", "show", "ack", "silence"]),
+    ("maintenance", &["list"]),
+    ("gameday", &["list"]),
+];
+
+pub(crate) fn hide_superseded(mut root: Command) -> Command {
+    for (group, names) in SUPERSEDED {
+        for name in names {
+            root = root.mut_subcommand(group, |g| g.mut_subcommand(name, |c| c.hide(true)));
+        }
+    }
+    for flag in ["login", "read", "annotate"] {
+        let hide = |token: Command| token.mut_arg(flag, |argument| argument.hide(true));
+        root = root.mut_subcommand("ca", |ca| ca.mut_subcommand("token", hide));
+    }
+    root
+}
 
 /// Gives the root command its grouped help.
 pub(crate) fn grouped(root: Command) -> Command {
     let style = *root.get_styles().get_header();
-    let is_named = |name: &&str| GROUPS.iter().any(|(_, names)| names.contains(name));
+    let mut template = "{about-with-newline}{usage-heading} {usage}\n\n".to_owned();
+    for (heading, names) in EVERYDAY {
+        template += &format!("{style}{heading}:{style:#}\n");
+        for command in names.iter().filter_map(|name| root.find_subcommand(name)) {
+            let about = command.get_about().map(ToString::to_string).unwrap_or_default();
+            template += &format!("  {:<10}{about}\n", command.get_name());
+        }
+    }
+    let is_named = |name: &&str| EVERYDAY.iter().chain(&MORE).any(|(_, all)| all.contains(name));
     let others: Vec<&str> =
         root.get_subcommands().map(Command::get_name).filter(|n| !is_named(n)).collect();
-    let mut template = "{about-with-newline}\n{usage-heading} {usage}\n\n".to_owned();
-    for (heading, names) in GROUPS {
-        let names = if names.is_empty() { &others } else { names };
-        let commands = names.iter().filter_map(|name| root.find_subcommand(name)).enumerate();
-        let mut group = Command::new("group")
-            .subcommands(commands.map(|(i, command)| command.clone().display_order(i)))
-            .disable_help_subcommand(true)
-            .help_template("{subcommands}");
-        template += &format!("{style}{heading}:{style:#}\n{}\n", group.render_help().ansi());
+    template += &format!("{style}More:{style:#}\n");
+    for (heading, names) in MORE {
+        let names = if names.is_empty() { others.join(", ") } else { names.join(", ") };
+        template += &format!("  {heading:<10}{names}\n");
     }
-    root.help_template(format!(
-        "{template}{style}Global options:{style:#}\n{{options}}{{after-help}}"
-    ))
+    template += "\n`probity COMMAND --help` has examples, and options such as -n and -o.\n\
+        Exit codes: 0 success, 1 negative result, 2 usage error, 3 unreachable or no quorum.";
+    hide_superseded(root).help_template(template)
 }

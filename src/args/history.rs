@@ -2,12 +2,14 @@
 
 use clap::Args;
 
+use super::verbs::NameArgs;
+
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:\n  probity history shop-http\n  probity history shop-http \
     --since 30d --step 1d -o json")]
 pub(crate) struct HistoryArgs {
-    /// Name of the probe
-    pub(crate) name: String,
+    #[command(flatten)]
+    pub(crate) name: NameArgs,
     /// How far to look back, at most 90d
     #[arg(long, default_value = "24h", value_name = "DURATION")]
     #[arg(value_parser = probity_proto::units::parse_duration)]

@@ -1,22 +1,20 @@
-//! Sends resources and prints the reply. Also the commands `validate` and `delete`, and `explain`,
+//! Sends resources and prints the reply. Also the commands `validate` and `explain`,
 //! which documents the fields of resources.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use probity_api::{Object, Prober};
 use probity_coordinator::{config as coordinator, maintenance};
 use probity_prober::config as prober;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::{Resource, ResourceKey};
-use probity_rpc::v1::{ApplyReply, ApplyRequest, DeleteRequest, RemoveProberRequest, SourceFile};
+use probity_rpc::v1::{ApplyReply, ApplyRequest, SourceFile};
 use serde_json::json;
 
 use super::files::read_files;
-use crate::api::{Api, request_id};
-use crate::args::{DeleteArgs, ExplainArgs, Format, ValidateArgs};
-use crate::kind::Kind;
+use crate::api::Api;
+use crate::args::{ExplainArgs, Format, ValidateArgs};
 use crate::output::{Line, paint, print_err, print_json, print_lines, print_out, print_text};
 use crate::{Fail, Outcome, exit};
 
@@ -242,39 +240,6 @@ pub(super) fn validate(namespace: &str, args: ValidateArgs, format: Format) -> O
     }
 }
 
-pub(super) async fn delete(api: &mut Api, args: DeleteArgs) -> Outcome {
-    let keys = match args.kind {
-        None => keys_of_files(&args.file, api)?,
-        Some(kind) => {
-            let kind = Kind::parse(&kind)?;
-            if kind == Kind::Prober {
-                return remove_probers(api, args.names).await;
-            }
-            let Kind::Resource(resource) = kind else {
-                let plural = kind.plural();
-                return Err(Fail::misuse(format!(
-                    "cannot delete {plural}: they are not resources"
-                )));
-            };
-            let key = |name| ResourceKey {
-                kind: resource.into(),
-                namespace: api.namespace.clone(),
-                name,
-            };
-            args.names.into_iter().map(key).collect()
-        }
-    };
-    let mut keys = keys.into_iter();
-    let request = DeleteRequest {
-        request_id: request_id(),
-        key: keys.next(),
-        purge: args.purge,
-        more: keys.collect(),
-    };
-    let reply = api.call(async |mut c| c.delete(request.clone()).await).await?;
-    report(&reply, Format::Table, false)
-}
-
 /// Warns of resources that name another namespace than the chosen one. Returns whether any does.
 pub(super) fn warn_of_other_namespaces(api: &Api, parsed: &probity_resources::Parsed) -> bool {
     let chosen = &api.namespace;
@@ -296,7 +261,7 @@ pub(super) fn warn_of_other_namespaces(api: &Api, parsed: &probity_resources::Pa
 }
 
 /// The keys of all resources in the files.
-fn keys_of_files(paths: &[PathBuf], api: &Api) -> Result<Vec<ResourceKey>, Fail> {
+pub(super) fn keys_of_files(paths: &[PathBuf], api: &Api) -> Result<Vec<ResourceKey>, Fail> {
     let files = parser_files(&read_files(paths)?);
     let parsed = probity_resources::parse(&files, &api.namespace);
     warn_of_other_namespaces(api, &parsed);
@@ -315,32 +280,6 @@ fn keys_of_files(paths: &[PathBuf], api: &Api) -> Result<Vec<ResourceKey>, Fail>
         return Err(Fail::misuse("the files contain no resources"));
     }
     Ok(keys)
-}
-
-/// Each removal is a command of its own, so several probers are checked before the first one goes.
-async fn remove_probers(api: &mut Api, names: Vec<String>) -> Outcome {
-    for name in names.iter().skip(1) {
-        let prober: Object<Prober> = api.get(&api.item_path(Kind::Prober, name)).await?;
-        if prober.status.alive {
-            return Err(Fail::no(format!(
-                "prober {name:?} is alive: stop it first; nothing was deleted"
-            )));
-        }
-    }
-    for name in names {
-        remove_prober(api, name).await?;
-    }
-    Ok(ExitCode::SUCCESS)
-}
-
-async fn remove_prober(api: &mut Api, name: String) -> Result<(), Fail> {
-    let request = RemoveProberRequest { request_id: request_id(), name };
-    api.call(async |mut c| c.remove_prober(request.clone()).await).await?;
-    print_out!(
-        "prober {} is removed; slots that it did not report count as missed(prober_lost)",
-        request.name
-    );
-    Ok(())
 }
 
 pub(super) fn explain(args: ExplainArgs) -> Outcome {

@@ -1,24 +1,28 @@
 //! `describe` shows everything about one object to a person. `-o yaml` and `-o json` print the
 //! format of the read API.
 
+use std::io::IsTerminal;
 use std::process::ExitCode;
 
+use probity_api::why::AlertStep;
 use probity_api::{
-    Capability, Check, Discovery, Event, Finding, FindingKind, List, Metadata, Object, Probe,
-    Prober, Runs, Voter,
+    Alert, Capability, Check, Discovery, Event, Finding, FindingKind, List, Metadata, Object,
+    Probe, Prober, Runs, Voter,
 };
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::{gameday, look_lines, maintenance_cells, slo};
-use crate::Outcome;
+use super::{gameday, incident, look_lines, maintenance_cells, slo, why};
 use crate::api::{Api, encode, parse};
-use crate::args::{Format, OneArgs};
+use crate::args::{Format, NameArgs};
 use crate::cells::{
     age, cell, date_time, duration, joined, optional, pairs, time_since, written, yes_no, zone,
 };
+use crate::client::lookup;
+use crate::client::names::Name;
 use crate::kind::Kind;
 use crate::output::{Column, Line, Table, print_json, print_lines, print_yaml};
+use crate::{Fail, Outcome};
 
 /// How many recent events are shown at the end of a description.
 const EVENTS: usize = 10;
@@ -48,34 +52,82 @@ const CAPABILITY_COLUMNS: &[Column<Capability>] = &[
     ("DETAIL", |c| optional(&c.detail)),
 ];
 
-pub(super) async fn describe(api: &mut Api, args: OneArgs, format: Format) -> Outcome {
-    let kind = Kind::parse(&args.kind)?;
-    let value = api.read(&api.item_path(kind, &args.name)).await?;
-    let (subject, mut lines) = match (format, kind) {
-        (Format::Json, _) => {
-            print_json(&value);
-            return Ok(ExitCode::SUCCESS);
-        }
-        (Format::Table | Format::Wide, Kind::PROBE) => described(&parse(&value)?, probe),
-        (Format::Table | Format::Wide, Kind::SLO) => described(&parse(&value)?, slo::explanation),
-        (Format::Table | Format::Wide, Kind::Prober) => described(&parse(&value)?, prober),
-        (Format::Table | Format::Wide, Kind::Drill) => {
-            described(&parse(&value)?, super::drill_report::of_one)
-        }
-        (Format::Table | Format::Wide, Kind::GameDay) => {
-            described(&parse(&value)?, gameday::report_lines)
-        }
-        // The other kinds have no description.
-        _ => {
+pub(super) async fn describe(api: &mut Api, args: NameArgs, format: Format) -> Outcome {
+    let mut name = lookup::find(api, &args.query(&Vec::from_iter(Kind::all()))?).await?;
+    let is_for_people = matches!(format, Format::Table | Format::Wide);
+    // The probe or the SLO shows why its alert is inactive.
+    if is_for_people && name.kind == Kind::Alert && api.find(&lookup::path(&name)).await?.is_none()
+    {
+        name = lookup::find_rule_owner(api, &name).await?.unwrap_or(name);
+    }
+    let value = lookup::read(api, &name).await?;
+    let lines = if is_for_people { description(api, &name, &value).await? } else { None };
+    // Scripts for 0.5.0 parse the output for these kinds as YAML.
+    let stays_yaml = matches!(name.kind, Kind::Alert | Kind::Episode | Kind::Incident)
+        && !std::io::stdout().is_terminal();
+    match lines {
+        Some(lines) if stays_yaml => {
+            let comments = lines.into_iter().map(|line| Line::from("# ").then(line).trimmed());
+            print_lines(&Vec::from_iter(comments));
             print_yaml(&value);
-            return Ok(ExitCode::SUCCESS);
         }
+        Some(lines) => print_lines(&lines),
+        None if format == Format::Json => print_json(&value),
+        None => print_yaml(&value),
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Returns `None` for a kind that has no description.
+async fn description(api: &mut Api, name: &Name, value: &Value) -> Result<Option<Vec<Line>>, Fail> {
+    let (subject, mut lines) = match name.kind {
+        Kind::PROBE => described_probe(api, name, parse(value)?).await?,
+        Kind::SLO => described(&parse(value)?, slo::explanation),
+        Kind::Prober => described(&parse(value)?, prober),
+        Kind::Drill => described(&parse(value)?, super::drill_report::of_one),
+        Kind::GameDay => described(&parse(value)?, gameday::report_lines),
+        Kind::Incident => return incident::describe(api, &parse(value)?).await.map(Some),
+        Kind::Episode => return Ok(Some(why::lines(&why::of_episode(api, &parse(value)?).await?))),
+        Kind::Alert => {
+            let step = AlertStep::from(&parse::<Object<Alert>>(value)?);
+            let title = step.explanation.as_ref().map(|words| Line::from(&words.headline));
+            let block = why::of_alert(api, &name.namespace, step).await?;
+            let mut lines = why::lines(&block);
+            if let Some(title) = title {
+                lines[0] = title;
+            }
+            return Ok(Some(lines));
+        }
+        Kind::Resource(_)
+        | Kind::Member
+        | Kind::Silence
+        | Kind::Undelivered
+        | Kind::Fault
+        | Kind::Event
+        | Kind::Audit
+        | Kind::Annotation
+        | Kind::Token
+        | Kind::Revocation => return Ok(None),
     };
     let path =
         format!("/api/v1/events?namespace={}&for={}", encode(&api.namespace), encode(&subject));
     lines.extend(events(&api.get(&path).await.unwrap_or_default()));
-    print_lines(&lines);
-    Ok(ExitCode::SUCCESS)
+    Ok(Some(lines))
+}
+
+async fn described_probe(
+    api: &mut Api,
+    name: &Name,
+    mut item: Object<Probe>,
+) -> Result<(String, Vec<Line>), Fail> {
+    let block = why::lines(&why::of_probe(api, name, &item).await?);
+    if let Some(checks) = &mut item.status.checks
+        && name.target.is_some()
+    {
+        checks.retain(|check| check.target_key() == name.target.as_deref());
+    }
+    let (subject, details) = described(&item, probe);
+    Ok((subject, [block, vec![Line::default()], details].concat()))
 }
 
 /// Returns the subject of an object's events, such as `Probe/web`, and its description.

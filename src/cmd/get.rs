@@ -10,12 +10,31 @@ use serde_json::{Value, json};
 use super::tables::{Extras, layout};
 use crate::api::{Api, encode, has_more, items, parse};
 use crate::args::{AuditArgs, EventsArgs, Format, GetArgs};
+use crate::client::lookup;
+use crate::client::names::Query;
 use crate::kind::Kind;
 use crate::output::{Line, OUTPUT_CLOSED, json_line, print_json, print_lines, print_yaml};
 use crate::{Fail, Outcome};
 
-pub(super) async fn get(api: &mut Api, args: GetArgs, format: Format) -> Outcome {
-    let kind = Kind::parse(&args.kind)?;
+pub(super) async fn get(api: &mut Api, mut args: GetArgs, format: Format) -> Outcome {
+    let kind = match args.parse_kind()? {
+        Some(kind) if args.name.is_none() => kind,
+        Some(_) | None => {
+            let query = Query::of(&args.kind, args.name.as_deref(), &Vec::from_iter(Kind::all()))?;
+            let name = lookup::find(api, &query).await?;
+            if name.kind.is_only_listed() && !args.export {
+                if args.watch {
+                    let list = format!("probity get {} -w", name.kind.plural());
+                    return Err(Fail::no(format!("only the whole list can be watched: `{list}`")));
+                }
+                let view = View { kind: name.kind, format, all_namespaces: args.all_namespaces };
+                view.print(&lookup::read(api, &name).await?)?;
+                return Ok(ExitCode::SUCCESS);
+            }
+            args.name = Some(name.name);
+            name.kind
+        }
+    };
     if args.export {
         return export(api, kind, &args, format).await;
     }

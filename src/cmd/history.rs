@@ -8,6 +8,8 @@ use crate::Outcome;
 use crate::api::{Api, encode, print_answer};
 use crate::args::{Format, HistoryArgs};
 use crate::cells::{cell, date_time, duration, optional, seconds};
+use crate::client::lookup;
+use crate::kind::Kind;
 use crate::output::{Line, Table, shows_voting_zones};
 
 /// How many characters a sparkline has without `--step`.
@@ -15,12 +17,13 @@ const COLUMNS: u64 = 48;
 const BARS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 
 pub(super) async fn show(api: &mut Api, args: HistoryArgs, format: Format) -> Outcome {
-    let name = args.name.strip_prefix("probe/").unwrap_or(&args.name);
+    let found = lookup::find(api, &args.name.query(&[Kind::PROBE])?).await?;
+    let name = &found.name;
     let [since_s, step_s] =
         [args.since, args.step.unwrap_or(args.since / COLUMNS)].map(|us| us.div_ceil(1_000_000));
     let (namespace, probe) = (encode(&api.namespace), encode(name));
     let mut path = format!("/api/v1/history/{namespace}/{probe}?since={since_s}s&step={step_s}s");
-    if let Some(target) = &args.target {
+    if let Some(target) = args.target.as_ref().or(found.target.as_ref()) {
         path.push_str(&format!("&target={}", encode(target)));
     }
     print_answer(format, &api.read(&path).await?, |history| lines(name, history))?;

@@ -7,8 +7,8 @@ use probity_rpc::v1::{AcknowledgeAlertRequest, AnnotateRequest};
 use serde_json::{Value, json};
 
 use super::alert_cells::{held_by, outage_length};
-use super::{get, silence};
-use crate::api::{Api, print_answer, request_id};
+use super::{get, silence, why};
+use crate::api::{Api, parse, print_answer, request_id};
 use crate::args::{Format, IncidentCommand, SilenceArgs};
 use crate::cells::{ago, cell, date_time, joined};
 use crate::kind::Kind;
@@ -35,7 +35,14 @@ pub(super) async fn run(api: &mut Api, command: IncidentCommand, format: Format)
         IncidentCommand::List(args) => {
             return get::list(api, Kind::Incident, format, args.all_namespaces).await;
         }
-        IncidentCommand::Show { number } => print_answer(format, &read(api, number).await?, lines)?,
+        IncidentCommand::Show { number } => {
+            let value = read(api, number).await?;
+            let mut described = Vec::new();
+            if matches!(format, Format::Table | Format::Wide) {
+                described = describe(api, &parse(&value)?).await?;
+            }
+            print_result(format, &value, || described);
+        }
         IncidentCommand::Ack { number, reason, undo } => {
             let request = AcknowledgeAlertRequest {
                 request_id: request_id(),
@@ -50,7 +57,14 @@ pub(super) async fn run(api: &mut Api, command: IncidentCommand, format: Format)
             print_answer(format, &read(api, number).await?, say)?;
         }
         IncidentCommand::Silence { number, duration, reason } => {
-            let args = SilenceArgs { alert: None, labels: None, duration, reason };
+            let args = SilenceArgs {
+                alert: None,
+                name: None,
+                target: None,
+                labels: None,
+                duration,
+                reason,
+            };
             return silence::add_for(api, number, args, format).await;
         }
         IncidentCommand::Note { number, text } => {
@@ -79,7 +93,7 @@ fn after_ack(asked: &AcknowledgeAlertRequest, incident: &Object<Incident>) -> St
         let (verb, flag) = if asked.undo { ("un", " --undo") } else { ("", "") };
         return format!(
             "{verb}acknowledged the alerts of namespace {}; for the whole incident: `probity \
-             incident ack {number} -n {namespace}{flag}`",
+             ack incident/{number} -n {namespace}{flag}`",
             asked.namespace
         );
     }
@@ -89,7 +103,7 @@ fn after_ack(asked: &AcknowledgeAlertRequest, incident: &Object<Incident>) -> St
     if incident.status.acknowledged.is_none() {
         return format!(
             "acknowledged incident {number}, except the alerts that no message has named yet: see \
-             `probity incident show {number} -n {namespace}`"
+             `probity describe incident/{number} -n {namespace}`"
         );
     }
     format!("acknowledged incident {number}: {}", incident.status.headline)
@@ -110,7 +124,11 @@ fn period(outage: &Outage) -> String {
     }
 }
 
-fn lines(incident: &Object<Incident>) -> Vec<Line> {
+/// The state of an incident, why it paged, its alerts and its timeline.
+pub(super) async fn describe(
+    api: &mut Api,
+    incident: &Object<Incident>,
+) -> Result<Vec<Line>, Fail> {
     let (status, namespace) = (&incident.status, &incident.metadata.namespace);
     let number = status.number;
     let mut facts = vec![format!("state: {}, severity {}", status.state, status.severity)];
@@ -120,7 +138,7 @@ fn lines(incident: &Object<Incident>) -> Vec<Line> {
         Some(a) => facts.push(format!("acknowledged: by {}, {}", a.by, ago(a.at))),
         None if status.open_alert_count == 0 => {}
         None => {
-            facts.push(format!("not acknowledged: `probity incident ack {number} -n {namespace}`"))
+            facts.push(format!("not acknowledged: `probity ack incident/{number} -n {namespace}`"))
         }
     }
     if !status.held_by.is_empty() {
@@ -129,11 +147,15 @@ fn lines(incident: &Object<Incident>) -> Vec<Line> {
     let mut lines = vec![Line::from(format!("incident {number}: {}", status.headline))];
     lines.extend(facts.into_iter().map(|fact| Line::from(fact).indented()));
     lines.push(Line::default());
+    if let Some(block) = why::of_incident(api, status).await? {
+        lines.extend(why::lines(&block));
+        lines.push(Line::default());
+    }
     lines.extend(Table::of(ALERT_COLUMNS, &status.alerts).lines().into_iter().map(Line::trimmed));
     if status.alert_count > status.alerts.len() {
         lines.push(format!("and {} more", status.alert_count - status.alerts.len()).into());
     }
     lines.push(Line::default());
     lines.extend(Table::of(EVENT_COLUMNS, &status.timeline).lines().into_iter().map(Line::trimmed));
-    lines
+    Ok(lines)
 }

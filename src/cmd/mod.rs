@@ -23,6 +23,7 @@ mod cluster;
 mod cluster_create;
 mod cluster_grow;
 mod context;
+mod delete;
 mod demo;
 mod describe;
 mod drill;
@@ -44,9 +45,12 @@ pub(crate) mod look_lines;
 mod maintenance;
 mod maintenance_cells;
 mod member_host;
+mod name_arguments;
+mod on_call;
 mod operator;
 pub(crate) mod own_runner;
 mod parameters;
+mod pause;
 mod probe;
 mod probe_files;
 mod proxy;
@@ -65,16 +69,19 @@ mod tables;
 mod targets;
 #[cfg(debug_assertions)]
 mod test_panic;
+mod token;
 mod top;
+mod trial;
 mod up;
 mod uptime;
 mod watch;
+mod why;
 mod zones;
 
 use crate::api::Api;
 use crate::args::{
-    AlertCommand, CaCommand, Cli, Command, GameDayCommand, Output, ReceiverCommand, SloCommand,
-    TargetsCommand,
+    AckArgs, AlertCommand, CaCommand, Cli, Command, GameDayCommand, NameArgs, Output,
+    ReceiverCommand, SloCommand, TargetsCommand,
 };
 use crate::kind::Kind;
 use crate::renewal;
@@ -173,9 +180,10 @@ fn check_output(command: &Command, output: Output) -> Result<(), Fail> {
 async fn run_on_cluster(
     api: &mut Api,
     settings: &Settings,
-    command: Command,
+    mut command: Command,
     output: Output,
 ) -> Outcome {
+    name_arguments::resolve(api, &mut command).await?;
     let format = output.format();
     match command {
         Command::Apply(args) => change::apply(api, args, output).await,
@@ -186,7 +194,13 @@ async fn run_on_cluster(
         Command::Zones(args) => zones::show(api, args, format).await,
         Command::History(args) => history::show(api, args, format).await,
         Command::Uptime(args) => uptime::show(api, args, output).await,
-        Command::Delete(args) => apply::delete(api, args).await,
+        Command::Delete(args) => delete::run(api, args).await,
+        Command::Run(args) => trial::run(api, args, format).await,
+        Command::Pause(args) => pause::pause(api, args, format).await,
+        Command::Resume(args) => pause::resume(api, args, format).await,
+        Command::Ack(args) => on_call::ack(api, args, format).await,
+        Command::Silence(args) => on_call::silence(api, args, format).await,
+        Command::Token(command) => token::run(api, settings, command, format).await,
         Command::Status => status::status(api, format).await,
         Command::Top { words } => top::top(api, words, format).await,
         Command::Events(args) => get::events(api, args, format).await,
@@ -195,12 +209,8 @@ async fn run_on_cluster(
         Command::Alert(command) => run_alert(api, command, output).await,
         Command::Slo(command) => slo::run(api, command, output).await,
         Command::GameDay(command) => run_game_day(api, command, output).await,
-        Command::Targets(TargetsCommand::Accept { probe, yes }) => {
-            targets::accept(api, &probe, yes).await
-        }
-        Command::Receiver(ReceiverCommand::Test { name }) => {
-            receiver::test(api, name, format).await
-        }
+        Command::Targets(command) => run_targets(api, command).await,
+        Command::Receiver(command) => run_receiver(api, command, output).await,
         Command::Drill(args) => drill::run(api, args, format).await,
         Command::Annotate(args) => annotate::annotate(api, args, format).await,
         Command::Maintenance(command) => maintenance::run(api, command, format).await,
@@ -235,6 +245,16 @@ async fn run_on_cluster(
     }
 }
 
+async fn run_targets(api: &mut Api, command: TargetsCommand) -> Outcome {
+    let TargetsCommand::Accept { probe, yes } = command;
+    targets::accept(api, &probe, yes).await
+}
+
+async fn run_receiver(api: &mut Api, command: ReceiverCommand, output: Output) -> Outcome {
+    let ReceiverCommand::Test { name } = command;
+    receiver::test(api, name, output.format()).await
+}
+
 async fn run_alert(api: &mut Api, command: AlertCommand, output: Output) -> Outcome {
     let format = output.format();
     match command {
@@ -245,9 +265,10 @@ async fn run_alert(api: &mut Api, command: AlertCommand, output: Output) -> Outc
         }
         AlertCommand::Explain { name } => alert::explain(api, &name, format).await,
         AlertCommand::Ack { name, reason, undo } => {
-            silence::acknowledge(api, name, reason, undo).await
+            let name = NameArgs { first: name, second: None };
+            on_call::ack_alert(api, AckArgs { name, reason, undo }).await
         }
-        AlertCommand::Silence(args) => silence::add(api, args, format).await,
+        AlertCommand::Silence(args) => on_call::silence_alert(api, args, format).await,
         AlertCommand::Silences => get::plain(api, Kind::Silence, format).await,
         AlertCommand::Unsilence { ids } => silence::end(api, ids).await,
     }

@@ -1,4 +1,4 @@
-//! The commands `alert silence`, `alert unsilence` and `alert ack`.
+//! Sends the requests that create and end silences, and that acknowledge alerts.
 
 use std::process::ExitCode;
 
@@ -12,12 +12,8 @@ use crate::api::{Api, print_answer, request_id};
 use crate::args::{Format, SilenceArgs};
 use crate::cells::{pairs, remaining};
 use crate::kind::Kind;
-use crate::output::{print_error, print_out};
+use crate::output::{Line, print_error, print_out};
 use crate::{Fail, Outcome};
-
-pub(super) async fn add(api: &mut Api, args: SilenceArgs, format: Format) -> Outcome {
-    add_for(api, 0, args, format).await
-}
 
 /// Silences the incident with this number, or with 0 the alerts that `args` select.
 pub(super) async fn add_for(
@@ -26,14 +22,28 @@ pub(super) async fn add_for(
     args: SilenceArgs,
     format: Format,
 ) -> Outcome {
+    let id = create(api, incident, args).await?;
+    let silence = api.read(&api.item_path(Kind::Silence, &id)).await?;
+    print_answer(format, &silence, |silence| lines(silence, incident))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Like [`add_for`], but only returns the id.
+pub(super) async fn create(
+    api: &mut Api,
+    incident: u64,
+    args: SilenceArgs,
+) -> Result<String, Fail> {
     let duration_us = units::parse_duration(&args.duration)
         .map_err(|message| Fail::misuse(format!("--for: {message}")))?;
     let labels = args.labels.as_deref().map(super::apply::selector).transpose()?;
+    let mut labels = labels.unwrap_or_default();
+    labels.extend(args.target.map(|key| ("target".to_owned(), key)));
     let request = SilenceAlertsRequest {
         request_id: request_id(),
         namespace: api.namespace.clone(),
         alert: args.alert.unwrap_or_default(),
-        r#match: labels.unwrap_or_default(),
+        r#match: labels,
         duration_us,
         reason: args.reason,
         incident,
@@ -43,19 +53,20 @@ pub(super) async fn add_for(
     if !warning.is_empty() {
         print_error(format!("warning: {warning}"));
     }
-    let silence = api.read(&api.item_path(Kind::Silence, &id)).await?;
-    print_answer(format, &silence, |Object { status, .. }: &Object<Silence>| {
-        let (labels, left) = (pairs(&status.r#match), remaining(status.until));
-        let which = match incident {
-            0 => format!("alerts with {labels}"),
-            number => format!("the alerts of incident {number}"),
-        };
-        vec![
-            format!("silence {id}: {which} notify nobody for {left}").into(),
-            format!("`probity alert unsilence {id}` ends it").into(),
-        ]
-    })?;
-    Ok(ExitCode::SUCCESS)
+    Ok(id)
+}
+
+/// Describes a new silence.
+pub(super) fn lines(Object { metadata, status, .. }: &Object<Silence>, incident: u64) -> Vec<Line> {
+    let id = &metadata.name;
+    let which = match incident {
+        0 => format!("alerts with {}", pairs(&status.r#match)),
+        number => format!("the alerts of incident {number}"),
+    };
+    vec![
+        format!("silence {id}: {which} notify nobody for {}", remaining(status.until)).into(),
+        format!("`probity delete silence {id} -n {}` ends it", metadata.namespace).into(),
+    ]
 }
 
 pub(super) async fn end(api: &mut Api, ids: Vec<String>) -> Outcome {
@@ -68,12 +79,13 @@ pub(super) async fn end(api: &mut Api, ids: Vec<String>) -> Outcome {
     Ok(ExitCode::SUCCESS)
 }
 
+/// Returns the line to print.
 pub(super) async fn acknowledge(
     api: &mut Api,
     alert: String,
     reason: String,
     undo: bool,
-) -> Outcome {
+) -> Result<String, Fail> {
     let request = AcknowledgeAlertRequest {
         request_id: request_id(),
         namespace: api.namespace.clone(),
@@ -85,9 +97,7 @@ pub(super) async fn acknowledge(
     api.call(async |mut c| c.acknowledge_alert(request.clone()).await).await?;
     let alert = &request.alert;
     if undo {
-        print_out!("{alert} is no longer acknowledged");
-    } else {
-        print_out!("acknowledged {alert}: it fires until its cause is gone");
+        return Ok(format!("{alert} is no longer acknowledged"));
     }
-    Ok(ExitCode::SUCCESS)
+    Ok(format!("acknowledged {alert}: it fires until its cause is gone"))
 }

@@ -10,6 +10,7 @@ use probity_core::verdict::{self, Finding};
 use probity_core::{State, account, assign, discovery, pair_key, placement, push};
 use probity_proto::lower;
 use probity_proto::v1::*;
+use probity_rpc::v1::TrialRun;
 
 use crate::convert::{runs, seconds_u, text, time, timestamp, verdict};
 use crate::zones::names;
@@ -297,8 +298,20 @@ fn finding(state: &State, check: &CheckRecord, finding: Finding) -> wire::Findin
     wire::Finding { what, probers, zones, pools, reason }
 }
 
+/// Describes one run of a trial.
+pub fn tried_run(TrialRun { target, prober, result }: TrialRun) -> wire::TriedRun {
+    let (run, error) = match result.and_then(|result| result.outcome) {
+        Some(trial_result::Outcome::Run(run)) => (Some(detail(run)), None),
+        Some(trial_result::Outcome::Error(why)) => (None, Some(why)),
+        Some(trial_result::Outcome::Proposal(_) | trial_result::Outcome::Recording(_)) | None => {
+            (None, Some("the prober sent no run".to_owned()))
+        }
+    };
+    wire::TriedRun { target, prober, run, error }
+}
+
 /// Describes one run.
-pub fn detail(d: RunDetail) -> wire::Run {
+pub(crate) fn detail(d: RunDetail) -> wire::Run {
     let expires_s = Some(d.certificate_expires_s).filter(|s| *s != 0);
     let phase = |p: Phase| wire::Phase {
         name: p.name,

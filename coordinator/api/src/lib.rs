@@ -66,7 +66,7 @@ pub use boxed::{
     Read, answer, compliance, histories, incident, newest_runs, objects, probe_list, status,
     survey, total, uptime, verdicts, wall, zone_table,
 };
-pub use checks::detail as run_detail;
+pub use checks::tried_run;
 pub use convert::rfc3339;
 pub use diff::diff;
 pub use error::ViewError;

@@ -4,12 +4,11 @@ use std::time::Duration;
 
 use probity_api::{
     ChangeReview, Changed, EditReview, ProbeDeletion, ProbeDraft, ProbeEdit, ProbeRun, ProbeTrial,
-    ReviewRow, TargetLook, TriedRun,
+    ReviewRow, TargetLook,
 };
 use probity_coordinator_api as api;
 use probity_proto::ResourceKind;
 use probity_proto::text::printable;
-use probity_proto::v1::trial_result::Outcome;
 use probity_rpc::client::request_id;
 use probity_rpc::v1::operator_server::Operator;
 use probity_rpc::v1::*;
@@ -152,17 +151,6 @@ impl Change for ProbeDeletion {
 
 async fn describe_trial(on: &Shared, reply: TrialReply) -> Result<Changed, Status> {
     let is_one_host = on.node.query(|state, _| is_one_host(state)).await?;
-    let runs = reply.runs.into_iter().map(tried_run).collect();
+    let runs = reply.runs.into_iter().map(api::tried_run).collect();
     Ok(probity_pages::trial_result(runs, reply.targets_left_out, is_one_host))
-}
-
-fn tried_run(TrialRun { target, prober, result }: TrialRun) -> TriedRun {
-    let (run, error) = match result.and_then(|result| result.outcome) {
-        Some(Outcome::Run(run)) => (Some(api::run_detail(run)), None),
-        Some(Outcome::Error(why)) => (None, Some(why)),
-        Some(Outcome::Proposal(_) | Outcome::Recording(_)) | None => {
-            (None, Some("the prober sent no run".to_owned()))
-        }
-    };
-    TriedRun { target, prober, run, error }
 }

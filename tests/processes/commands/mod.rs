@@ -4,6 +4,7 @@ mod about;
 mod bad_input;
 mod conventions;
 mod first_release;
+mod grammar;
 mod moving_over;
 mod review_edits;
 mod reviews;

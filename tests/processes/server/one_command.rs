@@ -154,7 +154,23 @@ fn help_lists_each_command_once_and_the_everyday_ones_first() {
     let (_, help) = run_beside(&Up::new(), &["--help"]);
 
     assert!(help.contains("Start:\n  up "), "{help}");
-    for name in probity::command_line().get_subcommands().map(|command| command.get_name()) {
-        assert_eq!(help.matches(&format!("\n  {name} ")).count(), 1, "{name}");
+    assert!(help.lines().count() <= 40, "{help}");
+    let mut listed = Vec::new();
+    for line in help.lines().filter_map(|line| line.strip_prefix("  ")) {
+        let (first, rest) = line.split_once(' ').expect("two columns");
+        let is_heading = first.starts_with(char::is_uppercase);
+        let names = if is_heading { rest.trim() } else { first };
+        listed.extend(names.split(", "));
     }
+    for name in probity::command_line().get_subcommands().map(|command| command.get_name()) {
+        assert_eq!(listed.iter().filter(|listed| **listed == name).count(), 1, "{name}");
+    }
+}
+
+#[test]
+fn help_hides_superseded_spellings() {
+    let (_, help) = run_beside(&Up::new(), &["alert", "--help"]);
+
+    assert!(help.contains("\n  explain "), "{help}");
+    assert!(!help.contains("unsilence"), "{help}");
 }

@@ -1,0 +1,62 @@
+//! Tests the suggestions with commands that users of other tools type.
+
+use super::*;
+
+fn words(line: &str) -> Vec<String> {
+    line.split(' ').map(str::to_owned).collect()
+}
+
+const GUESSES: &[(&str, &str)] = &[
+    ("probes", "get probes"),
+    ("probe list", "get probes"),
+    ("-n shop monitors ls --json", "get probes -n shop --output=json"),
+    ("list-probes", "get probes"),
+    ("get prboes", "get probes"),
+    ("get nodes", "get probers"),
+    ("get zones", "zones"),
+    ("get shop", "get probe shop"),
+    ("prober list", "get probers"),
+    ("incident view 12", "describe incident 12"),
+    ("show shop", "describe shop"),
+    ("status shop", "describe shop"),
+    ("descirbe shop", "describe shop"),
+    ("rm shop --force", "delete shop"),
+    ("receiver rm chat", "delete receiver chat"),
+    ("logs shop -f", "events --for shop --watch"),
+    ("create probe https://a.test", "add https://a.test"),
+    ("create -f a.yaml", "apply -f a.yaml"),
+    ("create slo web", "apply --file PATH"),
+    ("apply a.yaml", "apply --file a.yaml"),
+    ("check https://a.test", "probe https://a.test"),
+    ("check shop", "run shop"),
+    ("run scenario outage", "gameday run outage"),
+    ("pause shop 2h", "pause shop --for 2h"),
+    ("mute shop --duration 2h", "silence shop --for 2h"),
+    ("silence list", "get silences"),
+    ("unmute s-3", "delete silence s-3"),
+    ("notify test chat", "receiver test chat"),
+    ("create token anna", "token create anna"),
+    ("config use-context prod", "context use prod"),
+    ("budget web", "slo budget web"),
+    ("slo budget slo web", "slo budget web"),
+    ("serve --notify https://chat.test/secret", "up --notify URL"),
+];
+
+#[test]
+fn guess_leads_to_the_command_that_works() {
+    let mut wrong = Vec::new();
+    for &(typed, expected) in GUESSES {
+        let suggested = suggest(&words(typed));
+        if suggested.as_deref() != Some(expected) {
+            wrong.push((typed, suggested));
+        }
+    }
+    assert!(wrong.is_empty(), "{wrong:#?}");
+}
+
+#[test]
+fn nothing_is_suggested_without_an_equivalent() {
+    for typed in ["frobnicate", "delete probe shop --dry-run", "get probes --sort-by x"] {
+        assert_eq!(suggest(&words(typed)), None, "{typed}");
+    }
+}
