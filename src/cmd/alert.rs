@@ -47,7 +47,7 @@ fn last_answer(receiver: &ReceiverReach) -> &'static str {
 }
 
 pub(super) async fn explain(api: &mut Api, name: &str, format: Format) -> Outcome {
-    // `alert list` shows the alert of a probe's target as probe:PROBE/TARGET/RULE.
+    // `get alerts` shows the alert of a probe's target as probe:PROBE/TARGET/RULE.
     let of_probe = name.strip_prefix("probe:");
     let Some((of, rule)) = of_probe.unwrap_or(name).split_once('/') else {
         return Err(Fail::misuse(format!(

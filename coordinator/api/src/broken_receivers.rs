@@ -66,11 +66,9 @@ impl BrokenReceivers {
             let problem = self.problem(state, state.resources.get(&key)?, rows)?;
             let waiting = match rows.undelivered {
                 0 => String::new(),
-                1 => {
-                    "; 1 notification not delivered: see `probity alert undelivered -A`".to_owned()
-                }
+                1 => "; 1 notification not delivered: see `probity get undelivered -A`".to_owned(),
                 n => {
-                    format!("; {n} notifications not delivered: see `probity alert undelivered -A`")
+                    format!("; {n} notifications not delivered: see `probity get undelivered -A`")
                 }
             };
             Some(format!(

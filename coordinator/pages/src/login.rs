@@ -57,7 +57,7 @@ pub fn login(assets: &[String; 2], login: &Login) -> String {
                         noscript { p { "This form needs JavaScript." } }
                     }
                     p.note {
-                        code { "probity ca token --login NAME=operator" } " makes a token. "
+                        code { "probity token create NAME --role operator" } " makes a token. "
                         "With a client certificate in the browser, you need no login."
                     }
                 }

@@ -199,11 +199,9 @@ impl Authorizer {
             let caller = Box::pin(openid.caller(&shown, wall_s(), origin)).await?;
             if openid.offers_login() { caller } else { outside_pages(caller) }
         } else {
-            return Err(
-                "the credential is not a token of this cluster (`probity ca token --login \
-                NAME=ROLE` makes one)"
-                    .to_owned(),
-            );
+            return Err("the credential is not a token of this cluster (`probity token create \
+                NAME --role ROLE` makes one)"
+                .to_owned());
         };
         if let Credential::Token { id } = &caller.credential
             && let Some(token) = self.list.borrow().expiries.get(id)

@@ -36,7 +36,7 @@ impl OperatorService {
 
     async fn must_have_incident(&self, namespace: String, subject: String) -> Result<(), Status> {
         let missing = format!(
-            "{subject} does not exist in namespace {namespace}: see `probity incident list`"
+            "{subject} does not exist in namespace {namespace}: see `probity get incidents`"
         );
         let exists = self.node.query(move |state, _| {
             state

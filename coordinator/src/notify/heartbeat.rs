@@ -338,7 +338,7 @@ async fn check_receivers(
     let mut broken = None;
     for (name, Covered { receiver, is_relayed }) in covered {
         let problem = if stuck.contains(name) {
-            Some("could not be notified: see `probity alert undelivered`".to_owned())
+            Some("could not be notified: see `probity get undelivered`".to_owned())
         } else if *is_relayed {
             None
         } else {

@@ -47,7 +47,7 @@ pub(super) trait Change: DeserializeOwned + JsonSchema + Send + 'static {
     const EXAMPLE: (&str, &str);
     /// The error message for a sender without a credential.
     const CREDENTIAL: &str = "a client certificate or a login is required \
-        (`probity ca token --login NAME=ROLE` makes a token)";
+        (`probity token create NAME --role ROLE` makes a token)";
     /// How long the request may take.
     const TIMEOUT: Duration = Duration::from_secs(10);
 

@@ -73,7 +73,7 @@ impl Change for NewAnnotation {
     const METHOD: &str = "Annotate";
     const EXAMPLE: (&str, &str) = ("annotation", r#"{"text": "v2"}"#);
     const CREDENTIAL: &str = "a client certificate is required, or a token \
-        (`probity ca token --annotate NAME` makes one)";
+        (`probity token create NAME --role annotator` makes one)";
 
     async fn make(self, on: &Shared, by: Author) -> Result<Changed, Status> {
         let NewAnnotation { text, namespace, subject, url, rollback, author } = self;

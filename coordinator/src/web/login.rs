@@ -96,7 +96,7 @@ pub(super) fn ask(
     why: Option<&str>,
 ) -> Response {
     const WANTED: &str =
-        "a token is required (`probity ca token --read NAME` makes one), or a client certificate";
+        "a token is required (`probity token create NAME` makes one), or a client certificate";
     if !accepts(request, header::ACCEPT, "text/html") {
         return refuse(request, why.unwrap_or(WANTED));
     }

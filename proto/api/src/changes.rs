@@ -29,7 +29,7 @@ pub struct NewAnnotation {
     pub author: String,
 }
 
-/// Acknowledges an alert, like `probity alert ack`.
+/// Acknowledges an alert, like `probity ack`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewAcknowledgement {

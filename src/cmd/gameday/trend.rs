@@ -75,7 +75,7 @@ pub(crate) async fn show(api: &mut Api, scenario: &str, format: Format) -> Outco
     days.retain(|d| d.status.plan.scenario == scenario && d.status.phase == GameDayPhase::Ended);
     days.sort_by_key(|day| std::cmp::Reverse(day.status.started_at));
     let Some((newest, earlier)) = days.split_first() else {
-        let text = format!("no game day of {scenario:?} has ended (see `probity gameday list`)");
+        let text = format!("no game day of {scenario:?} has ended (see `probity get gamedays`)");
         return Err(Fail::new(exit::INCONCLUSIVE, text));
     };
     let trend = trend(newest, earlier);

@@ -92,7 +92,7 @@ pub(super) async fn print(api: &mut Api, hints: &CommandHints, is_demo: bool, st
     ];
     let mut suggest = |words: &str, note: &str| lines.push(format!("  {}{note}", hints.of(words)));
     if hints.has_login {
-        suggest("ca token --login NAME=operator", "    # a login for the web page");
+        suggest("token create NAME --role operator", "    # a login for the web page");
     }
     if !probes.items.is_empty() {
         suggest("get probes -w", "");

@@ -416,7 +416,7 @@ fn undelivered_notifications_are_listed_until_the_receiver_accepts_them() {
     assert!(table.contains("after `probity receiver test`"), "{table}");
     assert!(table.contains("Length of 'routing_key' is incorrect"), "{table}");
     let status = cluster.client.json(&["status"]).expect("a status");
-    assert!(status["degraded"].to_string().contains("`probity alert undelivered -A`"), "{status}");
+    assert!(status["degraded"].to_string().contains("`probity get undelivered -A`"), "{status}");
 
     std::fs::write(dir.path().join("secrets/key"), ROUTING_KEY).expect("written");
     let said = cluster.client.run(&["receiver", "test", "pd"]);

@@ -95,7 +95,7 @@ fn token_in_use_is_reported_before_its_expiry_until_it_is_revoked() {
     let mut server = start_with(&up, &clock);
     let token = succeed(&up.admin(), &["ca", "token", "--read", "wall", "--valid", "10d"]);
     let status = || run_with(&up.admin(), &clock, &["status", "-o", "json"]).out;
-    let advice = "probity ca token --read wall=viewer --valid 10d";
+    let advice = "probity token create wall --role viewer --valid 10d";
 
     clock.set_ahead(9 * DAY_S);
     let headers = format!("Host: localhost\r\nAuthorization: Bearer {token}\r\n");

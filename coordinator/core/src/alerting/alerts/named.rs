@@ -12,7 +12,7 @@ use crate::table::path_key;
 ///
 /// The name has the form `SLO/RULE` or `PROBE/RULE`. A probe's rule has a separate alert for each
 /// target, so several alerts can match. To select one target, use `probe:PROBE/TARGET/RULE`, as
-/// shown by `probity alert list`.
+/// shown by `probity get alerts`.
 pub fn named<'a>(state: &'a State, namespace: &str, name: &str) -> Vec<&'a AlertRecord> {
     let Some((source, rule)) = name.rsplit_once('/') else { return Vec::new() };
     let with_source = |source: &str| state.alerts.get(&path_key([namespace, source, rule]));

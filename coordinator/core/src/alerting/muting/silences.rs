@@ -93,7 +93,7 @@ pub(crate) fn add(
 pub(crate) fn end(state: &mut State, command: &Command, op: &EndSilence) -> Result<(), Refused> {
     let Some(silence) = state.silences.remove(&path_key([&op.namespace, &op.id])) else {
         let message = format!(
-            "no silence {:?} is in force in namespace {} (`probity alert silences` lists them)",
+            "no silence {:?} is in force in namespace {} (`probity get silences` lists them)",
             op.id, op.namespace
         );
         return Err(refused(RefusalCode::NotFound, message));
@@ -163,7 +163,7 @@ fn of_incident(
     }
     let Some(incident) = incidents::find(state, namespace, *number) else {
         let message =
-            format!("namespace {namespace} has no incident {number} (see `probity incident list`)");
+            format!("namespace {namespace} has no incident {number} (see `probity get incidents`)");
         return Err(refused(RefusalCode::NotFound, message));
     };
     // A part that has long recovered is not what the person is looking at.

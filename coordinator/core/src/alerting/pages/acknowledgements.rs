@@ -70,7 +70,7 @@ fn of_alert<'a>(state: &'a State, op: &Acknowledge) -> Result<Vec<&'a EpisodeRec
         .collect();
     if episodes.is_empty() {
         let message = format!(
-            "alert {:?} is not firing in namespace {} (`probity alert list` shows those that are)",
+            "alert {:?} is not firing in namespace {} (`probity get alerts` shows those that are)",
             op.alert, op.namespace
         );
         return Err(refused(RefusalCode::NotFound, message));
@@ -83,7 +83,7 @@ fn of_incident<'a>(state: &'a State, op: &Acknowledge) -> Result<Vec<&'a Episode
     let Acknowledge { namespace, incident: number, .. } = op;
     let Some(incident) = incidents::find(state, namespace, *number) else {
         let message =
-            format!("namespace {namespace} has no incident {number} (see `probity incident list`)");
+            format!("namespace {namespace} has no incident {number} (see `probity get incidents`)");
         return Err(refused(RefusalCode::NotFound, message));
     };
     let episodes: Vec<_> = incident

@@ -124,7 +124,7 @@ fn expiry(credential: &ExpiringCredential, zone: LocalTime<'_>) -> String {
 /// The commands that replace a credential with an equivalent one.
 fn renewal(credential: &ExpiringCredential) -> String {
     let ExpiringCredential { id, holder, grants, .. } = credential;
-    let roles = shell_word(&format!("{holder}={}", grants.join(",")));
+    let roles = shell_word(&grants.join(","));
     let create = match credential.kind() {
         CredentialKind::Certificate => {
             return format!(
@@ -132,15 +132,15 @@ fn renewal(credential: &ExpiringCredential) -> String {
                  owner of its files (after its expiry: `probity ca token`, `probity ca enrol`)"
             );
         }
-        CredentialKind::Login => format!("ca token --login {roles}"),
-        CredentialKind::Read => format!("ca token --read {roles}"),
-        CredentialKind::Annotate => format!("ca token --annotate {roles}"),
+        CredentialKind::Login | CredentialKind::Read | CredentialKind::Annotate => {
+            format!("token create {} --role {roles}", shell_word(holder))
+        }
         CredentialKind::Pool => invite_command(credential),
     };
     let days = credential.ends_at_us.saturating_sub(credential.starts_at_us) / DAY_US;
     format!(
-        "run `probity {create} --valid {days}d`, switch to the new token, and run `probity ca \
-         revoke {}`",
+        "run `probity {create} --valid {days}d`, switch to the new token, and run `probity \
+         token revoke {}`",
         shell_word(id)
     )
 }
