@@ -20,8 +20,24 @@ use crate::kind::Kind;
 /// The number of arguments that one suggestion may correct.
 const REPAIRS_MAX: usize = 3;
 /// The flags whose values can be secrets.
-const SECRET_FLAGS: [&str; 9] =
-    ["--notify", "--header", "-H", "--user", "-u", "--data", "-d", "--send", "--set"];
+const SECRET_FLAGS: [&str; 16] = [
+    "--notify",
+    "--header",
+    "-H",
+    "--user",
+    "-u",
+    "--data",
+    "-d",
+    "--send",
+    "--set",
+    "--json",
+    "--form",
+    "-F",
+    "--proxy-user",
+    "-U",
+    "--proxy",
+    "-x",
+];
 
 /// Why a command line cannot work.
 enum Problem {
