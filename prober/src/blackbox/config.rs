@@ -9,7 +9,7 @@ use probity_resources::blackbox::{Config, Prober, parse};
 use probity_resources::{Problem, SourceFile};
 
 use super::cel::{Program, Refusal};
-use crate::run::failure::NO_HTTP3;
+use crate::failure::NO_HTTP3;
 
 /// Maximum size of the configuration. A real one has a few kilobytes.
 const CONFIG_BYTES_MAX: u64 = 16 << 20;

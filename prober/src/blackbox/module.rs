@@ -15,7 +15,7 @@ use probity_rpc::redact::Redactor;
 use tokio::io::AsyncReadExt;
 
 use super::target;
-use crate::secret::Secrets;
+use crate::secrets::Secrets;
 
 /// The limit for a WebSocket message, and for a body that a module without `body_size_limit` reads.
 pub(super) const BODY_BYTES_MAX: u64 = 64 << 20;

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use probity_proto::v1::HttpProxy;
 use probity_resources::blackbox::{Proxy, ProxySource, proxy_url};
 
-use crate::secret::Secrets;
+use crate::secrets::Secrets;
 
 /// The server that a request is for.
 #[derive(Debug, Clone, Copy)]

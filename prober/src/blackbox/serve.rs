@@ -243,7 +243,7 @@ pub(crate) fn fuzz(bytes: &[u8]) {
     let query = Some(String::from_utf8_lossy(query).into_owned());
     let [target, hostname] = parameters(&query, ["target", "hostname"]);
     let (target, hostname) = (target::decoded(&target), &*hostname);
-    let secrets = crate::secret::Secrets::new(None, false, std::collections::BTreeMap::new());
+    let secrets = crate::secrets::Secrets::new(None, false, std::collections::BTreeMap::new());
     RIG.with(|(config, runtime)| {
         for (name, module) in &config.modules {
             let _ = host_conflict(module, hostname);

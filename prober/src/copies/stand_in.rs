@@ -15,7 +15,7 @@ use super::answers::{self, Wire};
 use super::authority::{Authority, Certificate};
 use super::scene::Scene;
 use crate::kinds::Protocol;
-use crate::net::detour::{Detour, LOOPBACK};
+use crate::run::detour::{Detour, LOOPBACK};
 
 /// A copy has one connection at a time. The limit bounds what other local programs can open.
 const CONNECTIONS_MAX: usize = 8;

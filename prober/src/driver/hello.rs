@@ -5,7 +5,7 @@ use probity_proto::probe_kind::ProbeKind;
 use probity_proto::v1::*;
 
 use super::Driver;
-use crate::run::failure::NO_HTTP3;
+use crate::failure::NO_HTTP3;
 use crate::tls::NO_OPENSSL;
 
 impl Driver {

@@ -3,8 +3,8 @@
 use probity_chaos::FaultEvent;
 use tokio::sync::mpsc;
 
+use crate::connection::stream::StreamEvent;
 use crate::selfcheck::SelfCheckResult;
-use crate::stream::StreamEvent;
 
 /// Messages for the driver.
 pub(super) struct Inbox {

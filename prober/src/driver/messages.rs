@@ -7,7 +7,7 @@ use probity_proto::v1::coordinator_message::Message as FromCoordinator;
 use probity_proto::v1::prober_message::Message as ToCoordinator;
 
 use super::Driver;
-use crate::stream::StreamEvent;
+use crate::connection::stream::StreamEvent;
 
 impl Driver {
     pub(super) fn on_stream(&mut self, event: StreamEvent) {
@@ -79,7 +79,7 @@ impl Driver {
             }
             FromCoordinator::Ack(ack) => {
                 if let Some(old_copy) = self.session.on_ack(&ack) {
-                    crate::store_file::log_old_copy(&old_copy);
+                    crate::store::store_file::log_old_copy(&old_copy);
                     // Reconnect: the new hello names the new spool.
                     (self.outgoing, self.welcomed) = (None, false);
                 }

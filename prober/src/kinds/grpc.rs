@@ -17,15 +17,15 @@ use tonic::Code;
 
 use super::runnable::{Protocol, Runnable};
 use super::span_attributes;
+use crate::failure::check_header_count;
 use crate::net;
 use crate::net::grpc_codes::CODES;
 use crate::run::capture::Captures;
-use crate::run::failure::check_header_count;
 use crate::run::insert::Place;
 use crate::run::{Attempt, Failure, Procedure};
-use crate::secret::Purpose;
+use crate::secrets::Purpose;
+use crate::telemetry::trace::KindSpan;
 use crate::tls::Effects;
-use crate::trace::KindSpan;
 
 /// Maximum size of the response body of a gRPC health check. The body normally holds only a status,
 /// which takes a few bytes.

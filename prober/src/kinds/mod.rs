@@ -2,11 +2,9 @@
 //! families, inversion, phase limits and secrets in results. Each kind implements
 //! `Runnable` in its own file or folder.
 
-mod dns;
-mod domain;
-#[cfg(feature = "fuzz")]
-pub mod fuzz;
-mod grpc;
+pub(crate) mod dns;
+pub(crate) mod domain;
+pub(crate) mod grpc;
 pub(crate) mod http;
 pub(crate) mod icmp;
 mod push;
@@ -35,8 +33,8 @@ use crate::run::pool::Holder;
 use crate::run::stalls::Stalls;
 use crate::run::{Attempt, Failure, Procedure, oddities, outcome_rules};
 pub use crate::run::{ContextConfig, Hop, ProbeContext, RunInfo, RunResult};
+use crate::telemetry::trace::{self, KindSpan};
 use crate::tls::{Effects, Fallback};
-use crate::trace::{self, KindSpan};
 pub(crate) use runnable::{Protocol, Runnable};
 
 /// Returns the options of a kind, borrowed in the same way as the kind.

@@ -5,8 +5,8 @@ use probity_proto::v1::{DrillMode, PushCheck, TlsOptions};
 
 use super::runnable::{Protocol, Runnable};
 use crate::run::{Attempt, Failure, Procedure};
+use crate::telemetry::trace::KindSpan;
 use crate::tls::Effects;
-use crate::trace::KindSpan;
 
 impl Procedure for PushCheck {
     fn run<'a>(&'a self, _: &'a mut Attempt<'_>) -> BoxFuture<'a, Result<(), Failure>> {

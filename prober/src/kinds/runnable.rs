@@ -4,8 +4,8 @@
 use probity_proto::v1::{DrillMode, TlsOptions};
 
 use crate::run::Procedure;
+use crate::telemetry::trace::KindSpan;
 use crate::tls::Effects;
-use crate::trace::KindSpan;
 
 /// How a prober runs, traces and drills a kind of probe. The message with its options implements
 /// it. Its [`Procedure`] is the work of one attempt.

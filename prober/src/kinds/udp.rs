@@ -12,8 +12,8 @@ use super::span_attributes;
 use crate::net;
 use crate::run::capture::Captures;
 use crate::run::{Attempt, Failure, Procedure};
+use crate::telemetry::trace::KindSpan;
 use crate::tls::Effects;
-use crate::trace::KindSpan;
 
 /// Maximum size of a datagram.
 const DATAGRAM_BYTES_MAX: usize = 65_535;

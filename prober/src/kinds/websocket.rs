@@ -20,14 +20,14 @@ use super::http::http1::{self, has_option, list_items};
 use super::http::url::{self, Endpoint};
 use super::runnable::{Protocol, Runnable};
 use super::span_attributes;
+use crate::failure::check_header_count;
 use crate::net::{self, TcpConnection};
 use crate::run::body_budget::Metered;
 use crate::run::capture::Captures;
-use crate::run::failure::check_header_count;
 use crate::run::insert::Place;
 use crate::run::{Attempt, Failure, Procedure};
+use crate::telemetry::trace::KindSpan;
 use crate::tls::Effects;
-use crate::trace::KindSpan;
 
 /// The payload of the prober's pings. The prober recognises the matching pong by this payload.
 const PING: &[u8] = b"probity";

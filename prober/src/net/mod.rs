@@ -1,12 +1,10 @@
 //! Resolves and connects to targets. Addresses are checked against the policy after resolution.
 //! Connections use Happy Eyeballs (RFC 8305) and the source address or interface of the probe.
 
-pub(crate) mod detour;
 pub(crate) mod grpc_codes;
-pub(crate) mod host_drops;
 pub(crate) mod proxy;
 pub(crate) mod receive_queue;
-pub(crate) mod resolve;
+pub(crate) mod tls;
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -21,11 +19,11 @@ use probity_proto::v1::{AddressFamily, NetOptions, Reason};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpSocket, TcpStream, UdpSocket};
 
-pub(crate) use crate::run::failure::{error_with_causes, io_reason};
+pub(crate) use crate::failure::{error_with_causes, io_reason};
+use crate::run::detour::{Detour, LOOPBACK};
 use crate::run::needs::Need;
 use crate::run::{Attempt, Failure, ProbeContext};
 use crate::tls::TlsStream;
-use detour::{Detour, LOOPBACK};
 
 /// How long an address is tried before the next one is tried in parallel (RFC 8305, section 5).
 const ATTEMPT_DELAY: Duration = Duration::from_millis(250);

@@ -14,8 +14,8 @@ use tokio::time::Instant;
 
 use super::body_budget::Reservation;
 use super::context::ProbeContext;
+use super::detour::Detour;
 use super::excerpt;
-use super::failure::Failure;
 use super::hop::Hop;
 use super::needs::Needs;
 use super::oddities;
@@ -24,8 +24,8 @@ use super::pool::Holder;
 use super::result::RunResult;
 use super::trail::Trail;
 use super::work::OwnWork;
-use crate::net::detour::Detour;
-use crate::secret::Purpose;
+use crate::failure::Failure;
+use crate::secrets::Purpose;
 use crate::tls::Fallback;
 
 /// Headers whose values are credentials.

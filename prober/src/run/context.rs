@@ -5,18 +5,18 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use probity_otel::Otel;
+use probity_rpc::address::AddressPolicy;
 
 use super::body_budget::BodyBudget;
+use super::host_drops::HostDrops;
 use super::kind_states::KindStates;
 use super::memory;
 use super::patterns::Patterns;
 use super::pool::Pool;
+use super::resolve::Resolvers;
 use super::sampling::Sampler;
-use crate::net::host_drops::HostDrops;
-use crate::net::resolve::Resolvers;
-use crate::policy::AddressPolicy;
-use crate::secret::Secrets;
-use crate::team_secrets::Coordinators;
+use crate::secrets::Secrets;
+use crate::secrets::team::Coordinators;
 use crate::tls;
 
 /// Resources that all runs of a prober share, such as resolvers, caches and sockets.

@@ -13,8 +13,8 @@ use serde_json::Value;
 
 use super::attempt::Attempt;
 use super::capture::Captures;
-use super::failure::Failure;
-use crate::secret::Purpose;
+use crate::failure::Failure;
+use crate::secrets::Purpose;
 
 /// Limit for the bytes that values add to one text.
 const ADDED_BYTES_MAX: usize = 4 << 20;

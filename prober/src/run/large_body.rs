@@ -84,7 +84,6 @@ impl Attempt<'_> {
 mod tests {
     use super::*;
     use crate::kinds::run;
-    use crate::policy::AddressPolicy;
     use crate::run::body_budget::FREE_BYTES;
     use crate::run::phases::Phases;
     use crate::run::{ContextConfig, ProbeContext, RunInfo};
@@ -93,6 +92,7 @@ mod tests {
     use probity_otel::SpanIds;
     use probity_proto::v1::check_kind::Kind;
     use probity_proto::v1::{AddressFamily, CheckKind, CheckSpec, HttpCheck, HttpStep, NetOptions};
+    use probity_rpc::address::AddressPolicy;
     use std::io::Write;
     use std::net::SocketAddr;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};

@@ -7,8 +7,8 @@
 use std::sync::{Arc, LazyLock};
 
 use super::body_budget::{BODIES_BYTES_MAX, BodyBudget, FREE_BYTES, Reservation};
-use super::failure::Failure;
 use super::pool::{Claim, Full, Holder, Pool};
+use crate::failure::Failure;
 
 /// Maximum number of concurrent runs. Additional runs count as missed(overloaded). They are not
 /// queued, because they would start late.

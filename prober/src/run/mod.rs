@@ -1,13 +1,14 @@
-//! The parts of a run that all kinds of probe use: the attempt, its phases and failures, and the
-//! context that runs share. `kinds` builds the runs from them.
+//! The parts of a run that all kinds of probe use: the attempt, its phases, and the context that
+//! runs share. `kinds` builds the runs from them.
 
 mod attempt;
 pub(crate) mod body_budget;
 pub(crate) mod capture;
 mod context;
+pub(crate) mod detour;
 pub(crate) mod excerpt;
-pub(crate) mod failure;
 mod hop;
+mod host_drops;
 pub(crate) mod insert;
 #[cfg(feature = "json-schema")]
 mod json_schema;
@@ -21,15 +22,16 @@ pub(crate) mod patterns;
 pub(crate) mod phases;
 pub(crate) mod pool;
 mod procedure;
+pub(crate) mod resolve;
 mod result;
 mod sampling;
 pub(crate) mod stalls;
 pub(crate) mod trail;
 pub(crate) mod work;
 
+pub(crate) use crate::failure::Failure;
 pub(crate) use attempt::Attempt;
 pub use context::{ContextConfig, ProbeContext};
-pub(crate) use failure::Failure;
 pub use hop::Hop;
 pub(crate) use probity_resources::oddity::Oddity;
 pub(crate) use procedure::Procedure;

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use probity_proto::v1::Reason;
 use probity_resources::oddity::{ANY, Oddity};
 
-use super::failure::Failure;
+use crate::failure::Failure;
 
 /// The fact that lists the names of a run's oddities, separated by commas.
 const FACT: &str = "oddities";

@@ -4,7 +4,7 @@
 use futures_util::future::BoxFuture;
 
 use super::attempt::Attempt;
-use super::failure::Failure;
+use crate::failure::Failure;
 
 /// The work of one attempt, in place of the work of the check's kind.
 pub(crate) trait Procedure: Sync {

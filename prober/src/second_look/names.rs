@@ -14,7 +14,7 @@ use tokio::time::{Instant, timeout};
 use super::evidence::Try;
 use super::plan::Question;
 use super::tries::Tries;
-use crate::net::resolve::reason;
+use crate::run::resolve::reason;
 
 /// How long a configured server may take. That is the default of `resolv.conf`.
 const RESOLVER_TIME: Duration = Duration::from_secs(5);

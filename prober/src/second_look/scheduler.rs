@@ -17,9 +17,9 @@ use tokio::sync::Notify;
 use super::plan;
 use super::take::{Cost, Past, Subject, take};
 use super::usual::Usual;
-use crate::health::{Health, LookOutcome};
 use crate::run::memory::is_memory_scarce;
 use crate::run::{ProbeContext, RunInfo, RunResult};
+use crate::telemetry::health::{Health, LookOutcome};
 
 #[derive(Debug, Default)]
 struct Known {

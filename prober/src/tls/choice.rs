@@ -17,14 +17,14 @@ const CHOICE_LIFETIME: Duration = Duration::from_secs(3_600);
 
 /// The decision to use OpenSSL for a server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Choice {
-    pub(super) cause: Cause,
-    pub(super) ciphers: Ciphers,
+pub(crate) struct Choice {
+    pub(crate) cause: Cause,
+    pub(crate) ciphers: Ciphers,
 }
 
 /// Why a connection uses OpenSSL.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Cause {
+pub(crate) enum Cause {
     /// rustls does not support the probe's options, or the server's name.
     Options,
     /// rustls and the server could not agree.
@@ -40,7 +40,7 @@ pub(super) enum Cause {
 
 impl Cause {
     /// The value of the fact `tls.openssl`.
-    pub(super) fn label(self) -> &'static str {
+    pub(crate) fn label(self) -> &'static str {
         match self {
             Cause::Options => "options",
             Cause::Handshake | Cause::Hangup => "handshake",
@@ -52,7 +52,7 @@ impl Cause {
 
 /// The ciphers that OpenSSL offers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Ciphers {
+pub(crate) enum Ciphers {
     All,
     /// For a server that prefers DHE, but has a group that is too short.
     WithoutDhe,
@@ -62,36 +62,36 @@ pub(super) enum Ciphers {
 
 /// Identifies a server of a check. It is a hash, so that an entry has a fixed size.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(super) struct ServerKey(u64);
+pub(crate) struct ServerKey(u64);
 
 /// The choices of all checks.
 #[derive(Debug)]
-pub(super) struct Choices {
+pub(crate) struct Choices {
     hasher: RandomState,
     known: Cache<ServerKey, (Choice, Instant)>,
 }
 
 impl Choices {
-    pub(super) fn new() -> Choices {
+    pub(crate) fn new() -> Choices {
         Choices { hasher: RandomState::new(), known: Cache::new(CHOICES_MAX) }
     }
 
     /// `peer` is the address of the connection. Only its port counts, because the addresses of a
     /// host may change between two connections.
-    pub(super) fn key(&self, check: &str, host: &str, name: &str, peer: &str) -> ServerKey {
+    pub(crate) fn key(&self, check: &str, host: &str, name: &str, peer: &str) -> ServerKey {
         ServerKey(self.hasher.hash_one((check, host, name, peer.rsplit(':').next())))
     }
 
-    pub(super) fn get(&self, server: ServerKey, now: Instant) -> Option<Choice> {
+    pub(crate) fn get(&self, server: ServerKey, now: Instant) -> Option<Choice> {
         let (choice, until) = self.known.get(&server)?;
         (now < until).then_some(choice)
     }
 
-    pub(super) fn remember(&self, server: ServerKey, choice: Choice, now: Instant) {
+    pub(crate) fn remember(&self, server: ServerKey, choice: Choice, now: Instant) {
         self.known.put(server, (choice, now + CHOICE_LIFETIME));
     }
 
-    pub(super) fn forget(&self, server: ServerKey) {
+    pub(crate) fn forget(&self, server: ServerKey) {
         self.known.remove(&server);
     }
 }

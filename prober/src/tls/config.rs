@@ -17,7 +17,7 @@ use super::judge::{Chains, Judge};
 use super::settings::{Identity, Settings, Version, unusable_identity};
 use super::verifier::{Demand, RecordingVerifier};
 use crate::cache::Cache;
-use crate::run::Failure;
+use crate::failure::Failure;
 
 /// Limits the cache of TLS configurations. The cache holds up to this many recently used
 /// configurations, plus as many older ones. A configuration takes a few kilobytes.
@@ -31,28 +31,28 @@ pub(super) type ConfigKey = (TlsOptions, Vec<Vec<u8>>, String);
 
 /// The configuration of both libraries for one set of options.
 #[derive(Debug)]
-pub(super) struct TlsConfig {
+pub(crate) struct TlsConfig {
     #[cfg_attr(
         not(any(feature = "http3", feature = "openssl")),
         expect(dead_code, reason = "rustls has its own copy")
     )]
-    pub(super) verifier: Arc<RecordingVerifier>,
-    pub(super) settings: Settings,
+    pub(crate) verifier: Arc<RecordingVerifier>,
+    pub(crate) settings: Settings,
     /// The error says why rustls cannot be used with these options.
-    pub(super) rustls: Result<Arc<ClientConfig>, Unfit>,
+    pub(crate) rustls: Result<Arc<ClientConfig>, Unfit>,
     #[cfg(feature = "openssl")]
-    pub(super) openssl: super::openssl::context::LazyContext,
+    pub(crate) openssl: super::openssl::context::LazyContext,
 }
 
 /// Why rustls cannot be used with a probe's options.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Unfit {
+pub(crate) enum Unfit {
     Version,
     Identity,
 }
 
 impl Unfit {
-    pub(super) fn failure(self) -> Failure {
+    pub(crate) fn failure(self) -> Failure {
         match self {
             Unfit::Version => Failure::new(Reason::Unsupported, "maxVersion is below TLS 1.2"),
             Unfit::Identity => unusable_identity(
@@ -66,7 +66,7 @@ impl Unfit {
 #[derive(Debug)]
 pub(crate) struct Tls {
     caches: Mutex<Arc<Caches>>,
-    pub(super) choices: Choices,
+    pub(crate) choices: Choices,
 }
 
 impl Tls {
@@ -78,7 +78,7 @@ impl Tls {
         }
     }
 
-    pub(super) fn config(&self, key: &ConfigKey) -> Result<Arc<TlsConfig>, Failure> {
+    pub(crate) fn config(&self, key: &ConfigKey) -> Result<Arc<TlsConfig>, Failure> {
         self.config_with(host_roots::current(), key)
     }
 

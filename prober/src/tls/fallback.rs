@@ -3,42 +3,44 @@
 
 use std::sync::Arc;
 
+use probity_resources::oddity::Oddity;
+
 use super::choice::{Choice, ServerKey};
 use super::stream::{Effects, Events};
-use crate::run::{Failure, Oddity};
+use crate::failure::Failure;
 
 /// The part of an attempt's state that chooses the TLS library.
 #[derive(Debug, Default)]
 pub(crate) struct Fallback<'c> {
-    pub(super) check: &'c str,
+    pub(crate) check: &'c str,
     /// What the current exchange may change on the server.
-    pub(super) effects: Effects,
+    pub(crate) effects: Effects,
     /// The servers for which the next connection tries OpenSSL.
-    pub(super) trials: Vec<Trial>,
+    pub(crate) trials: Vec<Trial>,
     /// Whether a handshake has failed, and another try may succeed.
-    pub(super) wants_retry: bool,
+    pub(crate) wants_retry: bool,
     /// The connections of the current try.
-    pub(super) connections: Vec<Connection>,
+    pub(crate) connections: Vec<Connection>,
 }
 
 /// A choice that has not worked yet.
 #[derive(Debug)]
-pub(super) struct Trial {
-    pub(super) server: ServerKey,
-    pub(super) choice: Choice,
+pub(crate) struct Trial {
+    pub(crate) server: ServerKey,
+    pub(crate) choice: Choice,
     /// The failure that the run reports if the trial fails too.
-    pub(super) failure: Option<Failure>,
+    pub(crate) failure: Option<Failure>,
 }
 
 /// A connection that was handed to the caller.
 #[derive(Debug)]
-pub(super) struct Connection {
-    pub(super) server: ServerKey,
+pub(crate) struct Connection {
+    pub(crate) server: ServerKey,
     /// `None` for a connection of rustls.
-    pub(super) choice: Option<Choice>,
-    pub(super) events: Arc<Events>,
+    pub(crate) choice: Option<Choice>,
+    pub(crate) events: Arc<Events>,
     /// What was odd about the handshake.
-    pub(super) oddities: Vec<Oddity>,
+    pub(crate) oddities: Vec<Oddity>,
 }
 
 impl<'c> Fallback<'c> {
@@ -53,12 +55,12 @@ impl<'c> Fallback<'c> {
         self.connections.iter().flat_map(|connection| &connection.oddities).copied().collect()
     }
 
-    pub(super) fn plan(&mut self, trial: Trial) {
+    pub(crate) fn plan(&mut self, trial: Trial) {
         self.trials.push(trial);
         self.wants_retry = true;
     }
 
-    pub(super) fn take_trial(&mut self, server: ServerKey) -> Option<Trial> {
+    pub(crate) fn take_trial(&mut self, server: ServerKey) -> Option<Trial> {
         let index = self.trials.iter().position(|trial| trial.server == server)?;
         Some(self.trials.remove(index))
     }

@@ -18,18 +18,17 @@ use super::records::Watched;
 use super::settings::{Agreed, Settings, Version};
 use super::stream::{Library, TlsStream, Transport};
 use super::verifier::LAST_SEEN;
-use crate::run::Failure;
-use crate::run::failure::io_reason;
+use crate::failure::{Failure, io_reason};
 
 /// The end of a handshake with either library.
-pub(super) struct Handshake<S: Transport, E> {
+pub(crate) struct Handshake<S: Transport, E> {
     /// The server's certificates, if the handshake got so far.
-    pub(super) seen: Option<Seen>,
-    pub(super) outcome: Result<(TlsStream<S>, Agreed), E>,
+    pub(crate) seen: Option<Seen>,
+    pub(crate) outcome: Result<(TlsStream<S>, Agreed), E>,
 }
 
 /// Makes a handshake with rustls.
-pub(super) async fn connect<S: Transport>(
+pub(crate) async fn connect<S: Transport>(
     config: Arc<ClientConfig>,
     name: ServerName<'static>,
     stream: S,
@@ -58,7 +57,7 @@ pub(super) async fn connect<S: Transport>(
 
 /// Converts the error of a handshake into a failure. The second value is set if OpenSSL may succeed
 /// with this server. The caller has already handled certificates that failed verification.
-pub(super) fn explain(error: &io::Error, settings: &Settings) -> (Failure, Option<Cause>) {
+pub(crate) fn explain(error: &io::Error, settings: &Settings) -> (Failure, Option<Cause>) {
     use AlertDescription as Alert;
     let Some(cause) = error.get_ref().and_then(|e| e.downcast_ref::<Error>()) else {
         let failure = broken_connection(error);

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use probity_resources::oddity::Oddity;
 use rustls::pki_types::CertificateDer;
 
 use super::authorities::Authorities;
@@ -14,7 +15,6 @@ use super::name::{Name, NameSource};
 use super::refusal::Refusal;
 use super::trust::{self, Algorithms, Trust};
 use crate::cache::Cache;
-use crate::run::Oddity;
 
 /// A chain is verified again after this time. A root that no path has used may have become valid.
 const VERDICT_S_MAX: i64 = 3_600;
@@ -34,10 +34,10 @@ pub(super) struct Judge {
 
 /// Everything that the prober knows about a chain.
 #[derive(Debug)]
-pub(super) struct Examined {
-    pub(super) sent: Sent,
-    pub(super) leaf: Link,
-    pub(super) chain: Chain,
+pub(crate) struct Examined {
+    pub(crate) sent: Sent,
+    pub(crate) leaf: Link,
+    pub(crate) chain: Chain,
     pub(super) trust: Trust,
     oddities: Vec<Oddity>,
     /// The time in which `trust` and `oddities` stay true.
@@ -46,16 +46,16 @@ pub(super) struct Examined {
 
 /// What a server showed in one handshake.
 #[derive(Debug, Clone)]
-pub(super) struct Seen {
-    pub(super) examined: Arc<Examined>,
+pub(crate) struct Seen {
+    pub(crate) examined: Arc<Examined>,
     /// The stapled OCSP response.
-    pub(super) ocsp: Vec<u8>,
+    pub(crate) ocsp: Vec<u8>,
     /// Whether the chain is trusted, and is valid for the server's name.
-    pub(super) verified: Result<NameSource, Refusal>,
+    pub(crate) verified: Result<NameSource, Refusal>,
 }
 
 impl Seen {
-    pub(super) fn oddities(&self) -> impl Iterator<Item = Oddity> {
+    pub(crate) fn oddities(&self) -> impl Iterator<Item = Oddity> {
         let by_common_name = matches!(self.verified, Ok(NameSource::CommonName));
         let of_chain = self.examined.oddities.iter().copied();
         of_chain.chain(by_common_name.then_some(Oddity::TlsCommonName))
@@ -106,12 +106,12 @@ impl Judge {
 impl Examined {
     /// The earliest expiry on the verified path, with the root. Without such a path, the earliest
     /// expiry among the certificates that the server sent.
-    pub(super) fn not_after_s(&self) -> Option<i64> {
+    pub(crate) fn not_after_s(&self) -> Option<i64> {
         self.trust.not_after_s().or(self.chain.not_after_s).filter(|s| *s != i64::MAX)
     }
 
     /// When each of the certificates that count for [`Examined::not_after_s`] begins and ends.
-    pub(super) fn validities(&self) -> Vec<(i64, i64)> {
+    pub(crate) fn validities(&self) -> Vec<(i64, i64)> {
         let validity = |link: &Link| (link.not_before_s, link.not_after_s);
         if self.trust.path.is_empty() {
             return self.sent.iter().map(|der| validity(&Link::read(der))).collect();
@@ -120,7 +120,7 @@ impl Examined {
     }
 
     /// Whether the server's key, or the key of one of its issuers, has this hash.
-    pub(super) fn has_pin(&self, pin: &String) -> bool {
+    pub(crate) fn has_pin(&self, pin: &String) -> bool {
         self.chain.pins.contains(pin) || self.trust.path.iter().any(|l| l.pin.as_ref() == Some(pin))
     }
 }
@@ -148,7 +148,7 @@ fn oddities(sent: &[Link], trust: &Trust, now_s: i64) -> Vec<Oddity> {
 }
 
 /// The current time, in Unix seconds.
-pub(super) fn now_s() -> i64 {
+pub(crate) fn now_s() -> i64 {
     jiff::Timestamp::now().as_second()
 }
 

@@ -16,14 +16,14 @@ pub(super) const USUAL_KEY_BITS_MIN: usize = 2_048;
 
 /// A certificate of a chain.
 #[derive(Debug, Clone)]
-pub(super) struct Link {
+pub(crate) struct Link {
     pub(super) der: CertificateDer<'static>,
     pub(super) subject: String,
     pub(super) not_before_s: i64,
-    pub(super) not_after_s: i64,
+    pub(crate) not_after_s: i64,
     /// The base64 SHA-256 hash of the public key (SPKI).
-    pub(super) pin: Option<String>,
-    pub(super) key: Key,
+    pub(crate) pin: Option<String>,
+    pub(crate) key: Key,
     pub(super) is_version_1: bool,
     /// Whether the issuer signed this certificate with SHA-1 or MD5.
     pub(super) has_weak_signature: bool,
@@ -39,7 +39,7 @@ pub(super) struct Link {
 
 /// The kind of a certificate's public key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Key {
+pub(crate) enum Key {
     /// A key that rustls supports.
     Usual,
     /// An RSA key with this number of bits, which is below [`USUAL_KEY_BITS_MIN`].
@@ -51,7 +51,7 @@ pub(super) enum Key {
 impl Link {
     /// Reads a certificate. One that cannot be parsed gets no restrictions here, so the verifying
     /// library alone decides about it.
-    pub(super) fn read(der: &CertificateDer<'_>) -> Link {
+    pub(crate) fn read(der: &CertificateDer<'_>) -> Link {
         let unknown = Link {
             der: der.clone().into_owned(),
             subject: "?".to_owned(),
@@ -98,7 +98,7 @@ impl Link {
 }
 
 /// Returns the base64 SHA-256 hash of a certificate's public key (SPKI).
-pub(super) fn pin(certificate: &X509Certificate<'_>) -> String {
+pub(crate) fn pin(certificate: &X509Certificate<'_>) -> String {
     STANDARD.encode(ring::digest::digest(&ring::digest::SHA256, certificate.public_key().raw))
 }
 

@@ -11,14 +11,14 @@ use rustls::server::ParsedCertificate;
 use x509_parser::prelude::GeneralName;
 
 use super::refusal::Refusal;
-use crate::run::Failure;
+use crate::failure::Failure;
 
 /// The longest DNS name (RFC 1035, section 2.3.4).
 const NAME_BYTES_MAX: usize = 253;
 
 /// The name for SNI and for verification.
 #[derive(Debug, Clone)]
-pub(super) enum Name {
+pub(crate) enum Name {
     Usual(ServerName<'static>),
     /// A host name that resolvers accept, but rustls does not.
     Rare(String),
@@ -26,13 +26,13 @@ pub(super) enum Name {
 
 /// Where a certificate has the server's name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum NameSource {
+pub(crate) enum NameSource {
     AlternativeName,
     CommonName,
 }
 
 impl Name {
-    pub(super) fn parse(host: &str) -> Result<Name, Failure> {
+    pub(crate) fn parse(host: &str) -> Result<Name, Failure> {
         let host: &str = &probity_dns::Host::parse(host).into_text();
         if let Ok(name) = ServerName::try_from(host.to_owned()) {
             return Ok(Name::Usual(name));
@@ -47,7 +47,7 @@ impl Name {
     }
 
     /// The name without a final dot.
-    pub(super) fn text(&self) -> String {
+    pub(crate) fn text(&self) -> String {
         match self {
             Name::Usual(name) => name.to_str().trim_end_matches('.').to_owned(),
             Name::Rare(name) => name.clone(),
@@ -56,7 +56,7 @@ impl Name {
 
     /// Checks that a certificate is valid for this name. With `common_name_counts`, a certificate
     /// without alternative names may have the name in its subject.
-    pub(super) fn check(
+    pub(crate) fn check(
         &self,
         certificate: &CertificateDer<'_>,
         common_name_counts: bool,

@@ -4,7 +4,7 @@ use std::fmt::Display;
 
 use probity_proto::v1::Reason;
 
-use crate::run::Failure;
+use crate::failure::Failure;
 
 /// What a build without the feature `openssl` adds to a failure that OpenSSL might have avoided.
 pub(crate) const NO_OPENSSL: &str =
@@ -12,13 +12,13 @@ pub(crate) const NO_OPENSSL: &str =
 
 /// The failed verification of a certificate.
 #[derive(Debug, Clone)]
-pub(super) struct Refusal {
-    pub(super) reason: Reason,
-    pub(super) message: String,
+pub(crate) struct Refusal {
+    pub(crate) reason: Reason,
+    pub(crate) message: String,
 }
 
 impl Refusal {
-    pub(super) fn new(reason: Reason, why: impl Display) -> Refusal {
+    pub(crate) fn new(reason: Reason, why: impl Display) -> Refusal {
         Refusal { reason, message: format!("invalid peer certificate: {why}") }
     }
 
@@ -26,7 +26,7 @@ impl Refusal {
         Refusal::new(Reason::TlsUntrusted, why)
     }
 
-    pub(super) fn failure(&self) -> Failure {
+    pub(crate) fn failure(&self) -> Failure {
         Failure::new(self.reason, self.message.clone())
     }
 }

@@ -4,16 +4,17 @@
 use std::ops::RangeInclusive;
 
 use probity_proto::v1::{Reason, TlsOptions};
+use probity_resources::oddity::Oddity;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
-use crate::run::{Failure, Oddity};
+use crate::failure::Failure;
 
 /// What the prober offers to a server.
 #[derive(Debug)]
-pub(super) struct Settings {
+pub(crate) struct Settings {
     pub(super) versions: RangeInclusive<Version>,
-    pub(super) alpn: Vec<Vec<u8>>,
-    pub(super) identity: Option<Identity>,
+    pub(crate) alpn: Vec<Vec<u8>>,
+    pub(crate) identity: Option<Identity>,
 }
 
 impl Settings {
@@ -25,9 +26,9 @@ impl Settings {
 
 /// A client certificate, its issuers, and its key.
 #[derive(Debug)]
-pub(super) struct Identity {
-    pub(super) chain: Vec<CertificateDer<'static>>,
-    pub(super) key: PrivateKeyDer<'static>,
+pub(crate) struct Identity {
+    pub(crate) chain: Vec<CertificateDer<'static>>,
+    pub(crate) key: PrivateKeyDer<'static>,
 }
 
 pub(super) fn unusable_identity(why: &str) -> Failure {
@@ -36,7 +37,7 @@ pub(super) fn unusable_identity(why: &str) -> Failure {
 
 /// A version of TLS.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Version {
+pub(crate) enum Version {
     Tls10,
     Tls11,
     Tls12,
@@ -47,7 +48,7 @@ impl Version {
     pub(super) const ALL: [Version; 4] =
         [Version::Tls10, Version::Tls11, Version::Tls12, Version::Tls13];
 
-    pub(super) fn label(self) -> &'static str {
+    pub(crate) fn label(self) -> &'static str {
         match self {
             Version::Tls10 => "1.0",
             Version::Tls11 => "1.1",
@@ -72,8 +73,8 @@ impl Version {
 
 /// What the prober and a server agreed on in a handshake.
 #[derive(Debug)]
-pub(super) struct Agreed {
-    pub(super) version: Version,
-    pub(super) cipher: String,
-    pub(super) oddities: Vec<Oddity>,
+pub(crate) struct Agreed {
+    pub(crate) version: Version,
+    pub(crate) cipher: String,
+    pub(crate) oddities: Vec<Oddity>,
 }

@@ -37,15 +37,15 @@ pub(crate) enum Effects {
 /// What happened on a connection after its handshake. The run reads it, while the connection may
 /// belong to another task.
 #[derive(Debug, Default)]
-pub(super) struct Events {
+pub(crate) struct Events {
     pub(super) has_written: AtomicBool,
-    pub(super) has_renegotiated: AtomicBool,
-    pub(super) lacks_close_notify: AtomicBool,
+    pub(crate) has_renegotiated: AtomicBool,
+    pub(crate) lacks_close_notify: AtomicBool,
 }
 
 impl Events {
     /// Whether the exchange on this connection may be repeated.
-    pub(super) fn may_repeat(&self, effects: Effects) -> bool {
+    pub(crate) fn may_repeat(&self, effects: Effects) -> bool {
         effects == Effects::None || !self.has_written.load(Relaxed)
     }
 }
@@ -80,10 +80,10 @@ macro_rules! with_library {
 #[derive(Debug)]
 pub(crate) struct TlsStream<S: Transport> {
     library: Library<S>,
-    pub(super) events: Arc<Events>,
+    pub(crate) events: Arc<Events>,
     /// If set, a request to renegotiate ends the connection, provided that the exchange may be
     /// repeated. rustls declines such a request, and some servers then wait for ever.
-    pub(super) yields_to_openssl: Option<Effects>,
+    pub(crate) yields_to_openssl: Option<Effects>,
 }
 
 impl<S: Transport> TlsStream<S> {

@@ -25,7 +25,7 @@ pub(super) type Algorithms = &'static [&'static dyn SignatureVerificationAlgorit
 
 /// The result of verifying a chain. The server's name is checked separately.
 #[derive(Debug)]
-pub(super) struct Trust {
+pub(crate) struct Trust {
     /// The certificates from the server's own to the root. Empty if there is no such path.
     pub(super) path: Vec<Link>,
     pub(super) verdict: Result<(), Refusal>,
@@ -43,7 +43,7 @@ impl Trust {
     }
 
     /// The earliest expiry on the path.
-    pub(super) fn not_after_s(&self) -> Option<i64> {
+    pub(crate) fn not_after_s(&self) -> Option<i64> {
         self.path.iter().map(|link| link.not_after_s).min()
     }
 }

@@ -35,14 +35,14 @@ impl ServerIdentity {
     }
 
     #[cfg(any(feature = "http3", feature = "openssl"))]
-    pub(super) fn get(&self) -> Option<Seen> {
+    pub(crate) fn get(&self) -> Option<Seen> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
 
 /// What a probe demands of a server's identity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Demand {
+pub(crate) enum Demand {
     /// The certificates must pass verification.
     Trust,
     /// Verification is skipped, but the probe has pins. So the server must own its key.
@@ -54,14 +54,14 @@ pub(super) enum Demand {
 /// Verifies a server's certificates. Also records the certificates and whether they passed, so that
 /// the run can report both.
 #[derive(Debug, Clone)]
-pub(super) struct RecordingVerifier {
+pub(crate) struct RecordingVerifier {
     pub(super) judge: Judge,
     pub(super) demand: Demand,
     pub(super) algorithms: WebPkiSupportedAlgorithms,
     /// Where the verifier stores the server's certificates. This field is set only for QUIC, where
     /// each connection has its own verifier. With `None`, the certificates go to the thread-local
     /// variable `LAST_SEEN`.
-    pub(super) recipient: Option<ServerIdentity>,
+    pub(crate) recipient: Option<ServerIdentity>,
 }
 
 impl RecordingVerifier {

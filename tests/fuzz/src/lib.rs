@@ -123,7 +123,7 @@ entries! {
     server_answers: "whole answers over real connections: HTTP, HTTP/2, proxies, token servers, \
         STARTTLS of each protocol, dialogues, WebSocket, gRPC, DNS over TCP and HTTPS, UDP: \
         prober/src/kinds", answers::run, answers::seeds, per_mille = 100;
-    target: "targets that users type after `probity probe`: prober/src/oneshot.rs, target_arg.rs",
+    target: "targets that users type after `probity probe`: prober/src/oneshot",
         entries::target, entries::target_seeds;
     resources: "resource YAML: common/resources", entries::resources, entries::resource_seeds,
         budget = Budget::PATTERNS;

@@ -14,7 +14,7 @@ const SITES: [(Site, &[&str]); 3] = [
         &["coordinator/src/web", "coordinator/src/web/resources", "coordinator/api/src/request.rs"],
     ),
     (Site::StatusPage, &["coordinator/src/web/public.rs"]),
-    (Site::Prober, &["prober/src/http.rs", "prober/src/blackbox/serve.rs"]),
+    (Site::Prober, &["prober/src/driver/http.rs", "prober/src/blackbox/serve.rs"]),
 ];
 /// Objects whose keys are data, such as labels or the reasons of missed runs.
 const MAPS: [&str; 8] =

@@ -1,5 +1,5 @@
 //! Simulates the host of a prober. The host runs the real session code. A small driver imitates the
-//! production driver in `prober/src/driver.rs`.
+//! production driver in `prober/src/driver/mod.rs`.
 
 mod faults;
 mod runs;

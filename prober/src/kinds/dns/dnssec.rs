@@ -25,9 +25,9 @@ use super::transport::{
     ALPN_HTTPS, Server, exchange_udp, https, name_of, receive_framed, send_framed, unsupported,
 };
 use crate::net;
+use crate::net::tls::ExtraTls;
 use crate::run::work::WorkClock;
 use crate::run::{Attempt, Failure};
-use crate::tls::ExtraTls;
 
 /// Receive buffer for UDP answers, which contain large signatures and keys.
 const DATAGRAM_BYTES: usize = 4_096;

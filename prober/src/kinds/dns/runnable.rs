@@ -9,8 +9,8 @@ use probity_proto::v1::{
 use crate::kinds::runnable::{Protocol, Runnable};
 use crate::kinds::span_attributes;
 use crate::run::{Attempt, Failure, Procedure};
+use crate::telemetry::trace::KindSpan;
 use crate::tls::Effects;
-use crate::trace::KindSpan;
 
 impl Procedure for DnsCheck {
     fn run<'a>(&'a self, attempt: &'a mut Attempt<'_>) -> BoxFuture<'a, Result<(), Failure>> {

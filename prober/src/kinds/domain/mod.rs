@@ -21,8 +21,8 @@ use super::http;
 use super::runnable::{Protocol, Runnable};
 use crate::cache::Cache;
 use crate::run::{Attempt, Failure, Oddity, Procedure};
+use crate::telemetry::trace::KindSpan;
 use crate::tls::Effects;
-use crate::trace::KindSpan;
 use rdap::{Domain, Registration, Registries};
 
 const HOUR_S: i64 = 3_600;
@@ -309,7 +309,7 @@ async fn fetch(outer: &Attempt<'_>, url: &str) -> Result<http::Answer, Failure> 
 
 /// Entry point for tests/fuzz: reads the bytes as each of the two documents.
 #[cfg(feature = "fuzz")]
-pub(super) fn fuzz(bytes: &[u8]) {
+pub(crate) fn fuzz(bytes: &[u8]) {
     if let Some(domain) = Domain::parse(bytes) {
         let _ = domain.registrar_url();
         let _ = domain.registration(Some(&domain), 0);

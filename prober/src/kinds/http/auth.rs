@@ -9,7 +9,7 @@ use super::step::{Shared, Step};
 use crate::run::capture::Captures;
 use crate::run::insert::Place;
 use crate::run::{Attempt, Failure};
-use crate::secret::Purpose;
+use crate::secrets::Purpose;
 
 /// Builds the request of a step. `host` is the host that the step's secrets will be sent to.
 pub(super) async fn build_request(

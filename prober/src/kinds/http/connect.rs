@@ -348,7 +348,7 @@ async fn open_connection(
         #[cfg(feature = "http3")]
         return open_quic(attempt, shared, endpoint).await;
         #[cfg(not(feature = "http3"))]
-        return Err(Failure::new(Reason::Unsupported, crate::run::failure::NO_HTTP3));
+        return Err(Failure::new(Reason::Unsupported, crate::failure::NO_HTTP3));
     }
     let stream = match &shared.check.proxy {
         Some(proxy) => {

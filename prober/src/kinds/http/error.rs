@@ -2,8 +2,8 @@
 
 use probity_proto::v1::Reason;
 
+use crate::failure::io_reason;
 use crate::run::Failure;
-use crate::run::failure::io_reason;
 
 /// Maximum size of a response's head in HTTP/1 and HTTP/2. curl stops at 300 KiB.
 pub(super) const TCP_HEAD_BYTES_MAX: usize = 512 << 10;

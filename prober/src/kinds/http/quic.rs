@@ -31,10 +31,10 @@ use tokio::io::ReadBuf;
 use tokio::net::UdpSocket;
 use tokio::sync::Notify;
 
+use crate::net::tls::quic::{QuicTls, ServerIdentity};
 use crate::net::{io_reason, udp_socket};
 use crate::run::work::WorkClock;
 use crate::run::{Attempt, Failure};
-use crate::tls::quic::{QuicTls, ServerIdentity};
 
 /// The receive window: how many unread bytes a connection, and therefore a run, may hold.
 const WINDOW_BYTES: u32 = 1 << 20;

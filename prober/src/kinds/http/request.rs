@@ -14,11 +14,11 @@ use probity_proto::v1::Reason;
 use super::cookies::Cookies;
 use super::step::{Shared, Step};
 use super::url::{self, Endpoint};
+use crate::failure::check_header_count;
 use crate::run::capture::Captures;
-use crate::run::failure::check_header_count;
 use crate::run::insert::Place;
 use crate::run::{Attempt, Failure};
-use crate::secret::Purpose;
+use crate::secrets::Purpose;
 
 /// An HTTP request before its connection is chosen. The final request is built later, because its
 /// form depends on the connection's HTTP version.

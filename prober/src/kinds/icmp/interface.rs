@@ -7,8 +7,8 @@ use nix::libc::{EINVAL, EMSGSIZE};
 use probity_proto::v1::Reason;
 
 use super::packet::IcmpError;
+use crate::failure::io_reason;
 use crate::run::Failure;
-use crate::run::failure::io_reason;
 
 /// How many events a run can queue for each packet that it sends. Duplicate replies can fill the
 /// queue, and further events are then dropped.

@@ -23,6 +23,7 @@ use probity_proto::v1::{IcmpCheck, NetOptions, Reason, TraceOptions};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::net;
+use crate::run::detour::Detour;
 use crate::run::{Attempt, Failure, Hop, ProbeContext};
 pub(crate) use engines::Sockets;
 use interface::{PacketOptions, send_failure};
@@ -63,7 +64,7 @@ async fn run(attempt: &mut Attempt<'_>, check: &IcmpCheck) -> Result<(), Failure
         &mut stats,
         check,
         ip,
-        Some(&sending).filter(|_| attempt.detour != Some(net::detour::Detour::Lost)),
+        Some(&sending).filter(|_| attempt.detour != Some(Detour::Lost)),
         attempt.deadline.checked_sub(TIMEOUT_MARGIN).unwrap_or(attempt.deadline),
     )
     .await;

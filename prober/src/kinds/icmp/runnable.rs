@@ -6,8 +6,8 @@ use probity_proto::v1::{DrillMode, IcmpCheck, TlsOptions};
 
 use crate::kinds::runnable::{Protocol, Runnable};
 use crate::run::{Attempt, Failure, Procedure};
+use crate::telemetry::trace::KindSpan;
 use crate::tls::Effects;
-use crate::trace::KindSpan;
 
 impl Procedure for IcmpCheck {
     fn run<'a>(&'a self, attempt: &'a mut Attempt<'_>) -> BoxFuture<'a, Result<(), Failure>> {

@@ -248,8 +248,8 @@ mod tests {
     use tokio::net::{TcpListener, TcpStream};
 
     use super::*;
-    use crate::policy::AddressPolicy;
     use crate::run::{ContextConfig, ProbeContext};
+    use probity_rpc::address::AddressPolicy;
 
     const GET: &str = "GET http://HOST/a?b HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n";
     const TUNNEL: &str = "CONNECT HOST HTTP/1.1\r\n\r\n\

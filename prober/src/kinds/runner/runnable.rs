@@ -8,8 +8,8 @@ use probity_proto::v1::{BrowserCheck, CommandCheck, DrillMode, TlsOptions};
 use crate::kinds::runnable::{Protocol, Runnable};
 use crate::kinds::span_attributes;
 use crate::run::{Attempt, Failure, Procedure};
+use crate::telemetry::trace::KindSpan;
 use crate::tls::Effects;
-use crate::trace::KindSpan;
 
 impl Procedure for CommandCheck {
     fn run<'a>(&'a self, _: &'a mut Attempt<'_>) -> BoxFuture<'a, Result<(), Failure>> {

@@ -12,10 +12,10 @@ use tokio::net::TcpStream;
 
 use crate::net;
 use crate::net::TcpConnection;
+use crate::net::tls::starttls;
 use crate::run::capture::Captures;
 use crate::run::insert::Place;
 use crate::run::{Attempt, Failure};
-use crate::tls::starttls;
 
 /// An `expect` step fails once it has read this many bytes from the server without finding its
 /// pattern.

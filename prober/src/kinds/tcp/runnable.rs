@@ -6,8 +6,8 @@ use probity_proto::v1::{DrillMode, TcpCheck, TlsCheck, TlsOptions, tcp_step};
 use crate::kinds::runnable::{Protocol, Runnable};
 use crate::kinds::span_attributes;
 use crate::run::{Attempt, Failure, Procedure};
+use crate::telemetry::trace::KindSpan;
 use crate::tls::Effects;
-use crate::trace::KindSpan;
 
 /// A pattern that any answer matches.
 const ANY_ANSWER: &str = ".";

@@ -14,7 +14,7 @@ use openssl::ssl::{
 use openssl::x509::X509;
 use probity_proto::v1::Reason;
 
-use crate::run::Failure;
+use crate::failure::Failure;
 use crate::tls::choice::Ciphers;
 use crate::tls::settings::{Identity, Settings, Version, unusable_identity};
 
@@ -40,10 +40,10 @@ const LEGACY_SERVER_CONNECT: SslOptions = SslOptions::from_bits_retain(0x4);
 
 /// OpenSSL's configuration for one set of options. It is built when a server first needs it.
 #[derive(Debug, Default)]
-pub(in crate::tls) struct LazyContext(OnceLock<SslContext>);
+pub(crate) struct LazyContext(OnceLock<SslContext>);
 
 impl LazyContext {
-    pub(in crate::tls) fn get(&self, settings: &Settings) -> Result<&SslContext, Failure> {
+    pub(crate) fn get(&self, settings: &Settings) -> Result<&SslContext, Failure> {
         if let Some(context) = self.0.get() {
             return Ok(context);
         }

@@ -15,6 +15,7 @@ use openssl::pkey::Id;
 use openssl::ssl::{self, Ssl, SslContext, SslRef, SslVerifyMode, StatusType};
 use openssl::x509::{X509StoreContext, X509StoreContextRef};
 use probity_proto::v1::Reason;
+use probity_resources::oddity::Oddity;
 use rustls::pki_types::{CertificateDer, ServerName};
 use tokio_openssl::SslStream;
 
@@ -27,14 +28,14 @@ use super::records::Watched;
 use super::settings::{Agreed, Settings, Version};
 use super::stream::{Library, TlsStream, Transport};
 use super::verifier::{Demand, RecordingVerifier, ServerIdentity};
-use crate::run::{Failure, Oddity};
+use crate::failure::Failure;
 
 /// OpenSSL's reason code `SSL_R_DH_KEY_TOO_SMALL`.
 const DH_KEY_TOO_SMALL: i32 = 394;
 
 /// Why a handshake failed.
 #[derive(Debug)]
-pub(super) enum Error {
+pub(crate) enum Error {
     /// The server chose DHE with a group that is too short.
     ShortGroup,
     Protocol(String),
@@ -42,7 +43,7 @@ pub(super) enum Error {
 }
 
 impl Error {
-    pub(super) fn failure(&self) -> Failure {
+    pub(crate) fn failure(&self) -> Failure {
         match self {
             Error::ShortGroup => Failure::new(
                 Reason::TlsHandshake,
@@ -80,15 +81,15 @@ impl From<ssl::Error> for Error {
 }
 
 /// Everything that a handshake with one server needs.
-pub(super) struct Client<'a> {
-    pub(super) context: &'a SslContext,
-    pub(super) verifier: &'a RecordingVerifier,
-    pub(super) settings: &'a Settings,
-    pub(super) name: &'a Name,
+pub(crate) struct Client<'a> {
+    pub(crate) context: &'a SslContext,
+    pub(crate) verifier: &'a RecordingVerifier,
+    pub(crate) settings: &'a Settings,
+    pub(crate) name: &'a Name,
 }
 
 impl Client<'_> {
-    pub(super) async fn connect<S: Transport>(
+    pub(crate) async fn connect<S: Transport>(
         &self,
         ciphers: Ciphers,
         stream: S,

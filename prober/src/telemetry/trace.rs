@@ -17,7 +17,7 @@ use probity_proto::v1::{CheckKind, CheckSpec, PhaseLimit, Reason};
 use crate::net::grpc_codes::CODES as GRPC_CODES;
 use crate::run::outcome_rules::check_phase_limits;
 use crate::run::{ProbeContext, RunInfo, RunResult};
-use crate::run_metrics;
+use crate::telemetry::run_metrics;
 
 /// What a kind of probe adds to the root span.
 #[derive(Default)]

@@ -1,5 +1,7 @@
 //! The configuration of a prober. It is read from `prober.yaml`, or made by `probity up`.
 
+pub(crate) mod scrape_token;
+
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -11,6 +13,7 @@ use probity_otel::Otel;
 use probity_proto::commands::{ALLOWED_MAX, AllowedCommand};
 use probity_proto::docs::FieldRow;
 use probity_proto::names;
+use probity_rpc::address::AddressPolicy;
 use probity_rpc::config::{
     ConfigValue, CoordinatorAddress, HostPort, ListenAddress, SecretRef, Size, Time, TlsDir,
     file_docs,
@@ -21,10 +24,9 @@ use probity_rpc::tunnel::first_hops;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 
-use crate::known_members::KnownMembers;
-use crate::policy::AddressPolicy;
-use crate::scrape_token::ScrapeToken;
+use crate::connection::known_members::KnownMembers;
 use crate::selfcheck::SelfCheckConfig;
+use scrape_token::ScrapeToken;
 
 /// Upper limit for `spool.maxAge`. Coordinators wait at most this long for the outcome of a run.
 pub const SPOOL_AGE_MAX: Duration = Duration::from_secs(24 * 3_600);
@@ -98,7 +100,7 @@ pub struct ToxiproxyConfig {
 }
 
 /// A working example of `prober.yaml`.
-pub const EXAMPLE: &str = include_str!("../prober.yaml");
+pub const EXAMPLE: &str = include_str!("../../prober.yaml");
 
 /// The documentation of all keys of `prober.yaml`.
 pub fn docs() -> Vec<FieldRow> {

@@ -5,9 +5,9 @@ use probity_proto::certificates::margin_s;
 use probity_proto::units::format_duration;
 use probity_proto::v1::{Reason, TlsOptions};
 
-use super::judge::{Seen, now_s};
-use super::ocsp;
 use crate::run::{Attempt, Failure};
+use crate::tls::judge::{Seen, now_s};
+use crate::tls::ocsp;
 
 const DAY_S: i64 = 86_400;
 

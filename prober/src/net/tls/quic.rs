@@ -6,9 +6,9 @@ use std::sync::Arc;
 use probity_proto::v1::TlsOptions;
 use rustls::ClientConfig;
 
-use super::verifier::RecordingVerifier;
-pub(crate) use super::verifier::ServerIdentity;
 use crate::run::{Attempt, Failure};
+use crate::tls::verifier::RecordingVerifier;
+pub(crate) use crate::tls::verifier::ServerIdentity;
 
 /// The TLS settings for the connections to one server.
 #[derive(Debug)]
@@ -24,10 +24,9 @@ impl QuicTls {
     pub(crate) fn connection_config(&self) -> (ClientConfig, ServerIdentity) {
         let shown = ServerIdentity::default();
         let mut config = ClientConfig::clone(&self.config);
-        config.dangerous().set_certificate_verifier(Arc::new(RecordingVerifier {
-            recipient: Some(shown.clone()),
-            ..RecordingVerifier::clone(&self.verifier)
-        }));
+        let mut verifier = RecordingVerifier::clone(&self.verifier);
+        verifier.recipient = Some(shown.clone());
+        config.dangerous().set_certificate_verifier(Arc::new(verifier));
         (config, shown)
     }
 }

@@ -5,6 +5,8 @@
 //! [`probity_rpc::secrets`]). Without this restriction, a user could write a probe that sends any
 //! secret to the user's own server.
 
+pub(crate) mod team;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
 use std::path::PathBuf;
@@ -14,7 +16,7 @@ use probity_rpc::kept_secrets::KeptSecrets;
 use probity_rpc::secrets::{self, ReadError, allowed};
 
 use crate::cache::Cache;
-use crate::team_secrets::Coordinators;
+use team::Coordinators;
 
 /// Limits the cache of "lent" secrets, which are the secrets that come from a blackbox_exporter
 /// configuration. The cache has room for at least this many secrets, and never holds more than

@@ -10,7 +10,7 @@ use probity_rpc::v1::ReadSecretRequest;
 use probity_rpc::v1::peer_client::PeerClient;
 use tonic::Code;
 
-use crate::known_members::KnownMembers;
+use crate::connection::known_members::KnownMembers;
 
 /// Longer than a coordinator waits for the API server.
 const CALL_TIMEOUT: Duration = Duration::from_secs(8);

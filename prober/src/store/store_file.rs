@@ -15,8 +15,8 @@ use probity_session::{Config, OldCopy, Session, StoreError};
 use redb::backends::FileBackend;
 use redb::{Database, DatabaseError, StorageBackend, StorageError};
 
-use crate::data_format::{self, check_data_format};
 use crate::error::Error;
+use crate::store::data_format::{self, check_data_format};
 
 /// The name of the file in the data directory.
 const NAME: &str = "prober.redb";
@@ -49,7 +49,7 @@ pub(crate) fn open(dir: &Path, config: &Config, now_us: i64) -> Result<Session, 
     };
     let session = match open() {
         Err(error) if is_damage(&error) => {
-            set_aside(dir, &crate::run::failure::error_with_causes(&error))?;
+            set_aside(dir, &crate::failure::error_with_causes(&error))?;
             open()
         }
         opened => opened,
@@ -75,7 +75,7 @@ pub(crate) fn check(dir: &Path) -> Result<bool, Error> {
 
 /// Replaces the store's file with an empty one, after damage was found while it was in use.
 pub(crate) fn replace(dir: &Path, damage: &StoreError) -> Result<Database, Error> {
-    set_aside(dir, &crate::run::failure::error_with_causes(damage))?;
+    set_aside(dir, &crate::failure::error_with_causes(damage))?;
     open_file(dir)
 }
 

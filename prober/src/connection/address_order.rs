@@ -10,7 +10,7 @@ use probity_rpc::client::is_reachable;
 use probity_rpc::tls::TlsFiles;
 use tokio::task::{JoinHandle, JoinSet};
 
-use crate::known_members::KnownMembers;
+use crate::connection::known_members::KnownMembers;
 
 /// How long the configured addresses have before the learnt ones are tested.
 const HEAD_START: Duration = Duration::from_millis(500);

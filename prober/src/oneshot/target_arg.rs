@@ -10,7 +10,7 @@ use probity_resources::target_url::TargetUrl;
 use probity_resources::{SourceFile, parse};
 use serde_json::{Map, Value, json};
 
-use crate::probe_options::ProbeOptions;
+use crate::oneshot::probe_options::ProbeOptions;
 
 /// Parses a target that is not `http`, `https`, `tcp` or `tls`. `rest` is the text after `://`.
 pub(crate) fn parse_kind(scheme: &str, rest: &str, options: &ProbeOptions) -> Result<Kind, String> {

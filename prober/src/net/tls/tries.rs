@@ -18,12 +18,12 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use tokio::time::Instant;
 
-use super::choice::{Cause, Choice, Ciphers};
-use super::fallback::Connection;
-use super::refusal::NO_OPENSSL;
-use super::stream::{Effects, Events};
 use crate::run::phases::PhasesMark;
 use crate::run::{Attempt, Failure, Oddity};
+use crate::tls::choice::{Cause, Choice, Ciphers};
+use crate::tls::fallback::Connection;
+use crate::tls::refusal::NO_OPENSSL;
+use crate::tls::stream::{Effects, Events};
 
 /// The most connections of one exchange. A server may need three, and a proxy before it one more.
 const TRIES_MAX: u8 = 4;

@@ -19,11 +19,11 @@ use tokio::sync::mpsc::WeakSender;
 
 use crate::config::ProberConfig;
 use crate::kinds;
-use crate::look::look;
-use crate::recordings::Recordings;
+use crate::oneshot::look::look;
 use crate::run::body_budget::BodyBudget;
 use crate::run::{ContextConfig, ProbeContext, RunInfo};
 use crate::runs::{context_config, outcome_of};
+use crate::store::recordings::Recordings;
 
 const FAILURE_CHARS_MAX: usize = 200;
 

@@ -2,14 +2,17 @@
 //! target's kind does not support are rejected. The command is more tolerant than a Probe in two
 //! ways, so this module also tells when a Probe would judge a run differently.
 
+pub(crate) mod look;
+mod probe_options;
+mod target_arg;
+
 use probity_proto::v1::check_kind::Kind;
 use probity_proto::v1::*;
 use probity_resources::{BODY_BYTES_DEFAULT, DECOMPRESSED_BYTES_DEFAULT, target_url};
 
-use crate::RunResult;
 use crate::kinds::http::url;
-pub use crate::probe_options::ProbeOptions;
-use crate::target_arg;
+use crate::run::RunResult;
+pub use probe_options::ProbeOptions;
 
 /// Parses a target: `https://host/path`, `host` (https), `host:port` (tcp), `tcp://host:port`,
 /// `tls://host:port`, `udp://host:port`, `dns://server/name?type=AAAA`, `ping://host`,

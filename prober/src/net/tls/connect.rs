@@ -9,16 +9,16 @@ use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tokio::time::Instant;
 
-use super::choice::{Cause, Choice, Ciphers, ServerKey};
-use super::config::TlsConfig;
-use super::fallback::{Connection, Trial};
-use super::handshake::{self, Handshake};
-use super::name::Name;
-use super::refusal::NO_OPENSSL;
 use super::report::Reported;
-use super::settings::{Agreed, Version};
-use super::stream::{Effects, TlsStream, Transport};
 use crate::run::{Attempt, Failure};
+use crate::tls::choice::{Cause, Choice, Ciphers, ServerKey};
+use crate::tls::config::TlsConfig;
+use crate::tls::fallback::{Connection, Trial};
+use crate::tls::handshake::{self, Handshake};
+use crate::tls::name::Name;
+use crate::tls::refusal::NO_OPENSSL;
+use crate::tls::settings::{Agreed, Version};
+use crate::tls::stream::{Effects, TlsStream, Transport};
 
 /// The fact that says why a connection uses OpenSSL. A connection of rustls does not have it.
 const OPENSSL_FACT: &str = "tls.openssl";
@@ -158,15 +158,16 @@ impl Attempt<'_> {
         choice: Choice,
         trial: Option<Trial>,
     ) -> Result<Established<S>, Failure> {
-        use super::link::Key;
         use crate::run::Oddity;
+        use crate::tls::link::Key;
 
         // The first use of OpenSSL takes milliseconds, which the server did not cause.
         let before = Instant::now();
         let context = server.config.openssl.get(&server.config.settings)?;
         self.phases.exclude_wait(before.elapsed());
         let (verifier, settings) = (&server.config.verifier, &server.config.settings);
-        let client = super::openssl::Client { context, verifier, settings, name: &server.name };
+        let client =
+            crate::tls::openssl::Client { context, verifier, settings, name: &server.name };
         let Handshake { seen, outcome } = client.connect(choice.ciphers, stream).await;
         let key = seen.as_ref().map_or(Key::Usual, |seen| seen.examined.leaf.key);
         let reported = seen.map(|seen| self.report_server(seen, options)).transpose()?;
@@ -201,9 +202,9 @@ impl Attempt<'_> {
         choice: Choice,
         is_trial: bool,
         first: Option<Failure>,
-        error: super::openssl::Error,
+        error: crate::tls::openssl::Error,
     ) -> Failure {
-        use super::openssl::Error;
+        use crate::tls::openssl::Error;
 
         let failure = error.failure();
         match error {
@@ -287,7 +288,7 @@ impl ExtraTls {
             let Server { config, name, .. } = &self.server;
             let (verifier, settings) = (&config.verifier, &config.settings);
             let context = config.openssl.get(settings).map_err(failed)?;
-            let client = super::openssl::Client { context, verifier, settings, name };
+            let client = crate::tls::openssl::Client { context, verifier, settings, name };
             let outcome = client.connect(choice.ciphers, stream).await.outcome;
             return outcome.map(|(stream, _)| stream).map_err(|error| failed(error.failure()));
         }

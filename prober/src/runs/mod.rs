@@ -2,6 +2,9 @@
 //!
 //! A good outcome does not wake the driver, which collects it when it wakes up anyway.
 
+mod threads;
+pub(crate) mod trials;
+
 use std::io;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -17,16 +20,16 @@ use tokio_util::task::task_tracker::TaskTrackerToken;
 use crate::cache::Cache;
 use crate::config::ProberConfig;
 use crate::copies::Copies;
-use crate::health::Health;
 use crate::kinds;
-use crate::readings::LastRun;
-use crate::recordings::Recordings;
 use crate::run::memory::RUNS_MAX;
 use crate::run::{ContextConfig, Oddity, ProbeContext, RunInfo, RunResult, excerpt};
-use crate::run_metrics;
-use crate::run_threads::{Lanes, Scheduled};
 use crate::second_look::scheduler::Looks;
 use crate::selfcheck::per_run::HostNetwork;
+use crate::store::recordings::Recordings;
+use crate::telemetry::health::Health;
+use crate::telemetry::readings::LastRun;
+use crate::telemetry::run_metrics;
+use threads::{Lanes, Scheduled};
 
 /// Limits the slots that wait for their start, run, or have an uncollected outcome. Runs have the
 /// lower limit [`RUNS_MAX`], which namespaces share, so only a stalled prober reaches this one.
@@ -76,7 +79,7 @@ pub(crate) fn context_config(config: &ProberConfig) -> ContextConfig {
         address_policy: config.address_policy,
         secrets_dir: config.secrets_dir.clone(),
         secrets_need_allow: config.secrets_need_allow,
-        coordinators: Some(crate::team_secrets::Coordinators {
+        coordinators: Some(crate::secrets::team::Coordinators {
             prober: config.name.clone(),
             members: config.known_members(),
             tls: config.tls.clone(),

@@ -7,7 +7,7 @@ use probity_server::preflight::{self, Addresses, Report};
 
 use crate::config::ProberConfig;
 use crate::error::Error;
-use crate::store_file;
+use crate::store::store_file;
 
 /// Returns the error with which the prober would refuse to start.
 pub fn check(config: &ProberConfig) -> Result<Report, Error> {

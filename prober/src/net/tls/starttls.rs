@@ -8,9 +8,9 @@ use probity_proto::v1::Reason;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use super::der::Der;
 use crate::net;
 use crate::run::{Attempt, Failure};
+use crate::tls::der::Der;
 
 /// Size limit of one reply.
 const REPLY_BYTES_MAX: usize = 16 * 1024;

@@ -1,11 +1,11 @@
 //! Entry points for tests/fuzz: the parsers of everything that targets send. For any input they
 //! must return, and must not panic.
 
-use super as kinds;
+use crate::kinds;
 
 /// The server certificate that the `ocsp` fuzzer checks its input against. Any valid certificate
 /// works.
-const CERTIFICATE: &[u8] = include_bytes!("../../tests/fixtures/fuzz.der");
+const CERTIFICATE: &[u8] = include_bytes!("../tests/fixtures/fuzz.der");
 
 /// Fuzzes the parser of DNS answers.
 pub fn dns(bytes: &[u8]) {

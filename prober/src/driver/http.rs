@@ -28,9 +28,9 @@ use tokio_util::sync::CancellationToken;
 
 use crate::blackbox::{Exporter, probe_router};
 use crate::config::ProberConfig;
-use crate::health::Health;
+use crate::config::scrape_token::ScrapeToken;
 use crate::run::ProbeContext;
-use crate::scrape_token::ScrapeToken;
+use crate::telemetry::health::Health;
 
 /// Which clients may use the prober's HTTP server.
 #[derive(Debug, Clone)]

@@ -14,7 +14,7 @@ use probity_proto::reason::Class;
 use probity_proto::v1::{Reason, SpanExport};
 use probity_server::metrics::{Histogram, Scrape};
 
-use crate::readings::{LastRun, Readings};
+use crate::telemetry::readings::{LastRun, Readings};
 
 probity_server::metrics! {
     /// The metrics that each prober exports.

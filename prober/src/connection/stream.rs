@@ -16,8 +16,8 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 
-use crate::address_order::AddressOrder;
-use crate::known_members::KnownMembers;
+use crate::connection::address_order::AddressOrder;
+use crate::connection::known_members::KnownMembers;
 
 /// How many messages can be queued for sending. The driver keeps the ones that do not fit.
 const OUTGOING_MAX: usize = 64;
@@ -200,7 +200,7 @@ async fn run_once(
                 order.learn(members, address);
             }
             Ok(Some(CoordinatorMessage { message: Some(Message::AskToVouch(asked)) })) => {
-                crate::vouch::call(&asked, address, tls);
+                crate::connection::vouch::call(&asked, address, tls);
             }
             Ok(Some(message)) => {
                 served = true;

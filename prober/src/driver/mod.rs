@@ -2,10 +2,14 @@
 //! messages of the coordinator and events of the fault engine.
 
 mod announced;
+pub(crate) mod check;
 mod farewell;
+mod faults;
 mod hello;
+mod http;
 mod inbox;
 mod messages;
+mod runner_offers;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -26,20 +30,20 @@ use tokio::runtime::Handle;
 use tokio::sync::{Notify, mpsc};
 use tokio_util::sync::CancellationToken;
 
+use self::http::Site;
 use crate::blackbox::{Exporter, Options};
 use crate::config::ProberConfig;
-use crate::disk::Disk;
+use crate::connection::stream::{self, StreamEvent};
 use crate::error::Error;
-use crate::faults::FaultOrders;
-use crate::health::Health;
-use crate::http::Site;
 use crate::run::ProbeContext;
+use crate::runs::trials::Trials;
 use crate::runs::{Runs, context_config};
 use crate::selfcheck::{self, SelfCheckResult};
-use crate::store_file;
-use crate::stream::{self, StreamEvent};
-use crate::trials::Trials;
+use crate::store::disk::Disk;
+use crate::store::store_file;
+use crate::telemetry::health::Health;
 use announced::Announced;
+use faults::FaultOrders;
 use inbox::Inbox;
 
 /// Capacity of the queue of stream events.
@@ -126,7 +130,7 @@ async fn drive(
     workers: Handle,
     stop: CancellationToken,
 ) -> Result<(), Error> {
-    let offers = crate::runner_offers::follow(config.runner.clone()).await;
+    let offers = runner_offers::follow(config.runner.clone()).await;
     let start_wall_us =
         SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_micros() as u64;
     let session = open_session(&config, start_wall_us as i64)?;
@@ -269,7 +273,7 @@ impl Services {
             events,
             stop.clone(),
         ));
-        let recordings = crate::recordings::Recordings::new(&config.data_dir);
+        let recordings = crate::store::recordings::Recordings::new(&config.data_dir);
         tokio::spawn(stop.clone().run_until_cancelled_owned(recordings.prune_hourly()));
         if config.self_check.is_on() {
             tokio::spawn(selfcheck::run(config.self_check, doubt, checks, stop));
@@ -404,7 +408,7 @@ impl Driver {
             sick_since_us,
             sick_reason,
             pods: self.announced.take_changed_pods(),
-            span_export: crate::health::span_export(self.context.otel.span_report()),
+            span_export: crate::telemetry::health::span_export(self.context.otel.span_report()),
         };
         permit.send(ProberMessage { message: Some(ToCoordinator::Heartbeat(heartbeat)) });
     }

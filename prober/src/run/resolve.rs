@@ -15,7 +15,7 @@ use probity_server::host_roots;
 use tokio::time::Instant;
 
 use crate::cache::Cache;
-use crate::run::failure::{Failure, io_reason};
+use crate::failure::{Failure, io_reason};
 
 /// Limits the cache of resolvers for probes that name their own DNS servers. The cache has two
 /// generations, each with up to this many resolvers. An evicted resolver is created again when a
