@@ -6,8 +6,8 @@
 //! may only shrink.
 //! `PROBITY_WRITE=1 tests/run style` lowers them after an improvement.
 
-mod coordinator_levels;
 mod imports;
+mod levels;
 mod natural_circles;
 mod product_code;
 mod signatures;
