@@ -8,6 +8,8 @@ use probity_proto::text::is_active;
 use probity_resources::proposal::Subject;
 use probity_resources::target_url;
 
+use super::row::Row;
+
 /// The headings of each column. An earlier one is preferred.
 const ADDRESS: [&str; 16] = [
     "url",
@@ -35,7 +37,7 @@ pub(super) type Warnings = BTreeSet<String>;
 /// The places of the columns that `add` uses.
 #[derive(Clone, Copy)]
 pub(super) struct Columns {
-    separator: char,
+    pub(super) separator: u8,
     address: usize,
     name: Option<usize>,
     port: Option<usize>,
@@ -44,9 +46,10 @@ pub(super) struct Columns {
 
 impl Columns {
     pub(super) fn of(heading: &str) -> Option<Columns> {
-        ['\t', ';', ',', '|'].into_iter().find_map(|separator| {
+        b"\t;,|".iter().find_map(|&separator| {
+            let row = Row::read(heading, separator);
             let place = |wanted: &&str| {
-                cells(heading, separator).position(|cell| {
+                row.cells.iter().position(|cell| {
                     trim(cell).replace(['_', '-'], " ").eq_ignore_ascii_case(wanted)
                 })
             };
@@ -63,7 +66,10 @@ impl Columns {
 
     pub(super) fn warn_of_others(self, heading: &str, warnings: &mut Warnings) {
         let used = [Some(self.address), self.name, self.port, self.kind];
-        let others = cells(heading, self.separator)
+        let row = Row::read(heading, self.separator);
+        let others = row
+            .cells
+            .iter()
             .map(trim)
             .enumerate()
             .filter(|(i, cell)| !used.contains(&Some(*i)) && !cell.is_empty());
@@ -73,17 +79,21 @@ impl Columns {
         }
     }
 
-    fn cell(self, row: &str, place: Option<usize>) -> &str {
-        place.and_then(|place| cells(row, self.separator).nth(place)).unwrap_or_default()
+    /// Whether the row has an address after its first cell.
+    pub(super) fn has_later_address(self, row: &Row<'_>) -> bool {
+        self.address > 0 && !trim(row.cell(Some(self.address))).is_empty()
     }
 
     /// The cell with the address, completed by the type and the port.
-    pub(super) fn target(self, row: &str, warnings: &mut Warnings) -> String {
-        let written = self.cell(row, Some(self.address));
-        let kind = trim(self.cell(row, self.kind)).to_lowercase();
-        let port = trim(self.cell(row, self.port));
+    pub(super) fn target(self, row: &Row<'_>, warnings: &mut Warnings) -> String {
+        let written = row.cell(Some(self.address));
+        let kind = trim(row.cell(self.kind)).to_lowercase();
+        let port = trim(row.cell(self.port));
+        // pandas writes 443.0 in a column that has empty cells.
+        let port = port.strip_suffix(".0").unwrap_or(port);
         if kind.is_empty() && port.is_empty() || trim(written).is_empty() {
-            return written.to_owned();
+            let quote = if row.is_quoted(written) { "\"" } else { "" };
+            return format!("{quote}{written}{quote}");
         }
         let (own, rest) = trim(written).split_once("://").unwrap_or(("", trim(written)));
         let scheme = match (own, scheme_of(&kind, port)) {
@@ -120,8 +130,8 @@ impl Columns {
         }
     }
 
-    pub(super) fn name(self, row: &str, subject: &mut Subject) {
-        subject.set_title(trim(self.cell(row, self.name)));
+    pub(super) fn name(self, row: &Row<'_>, subject: &mut Subject) {
+        subject.set_title(trim(row.cell(self.name)));
     }
 }
 
@@ -137,14 +147,6 @@ fn scheme_of(kind: &str, port: &str) -> Option<&'static str> {
             .map(|(scheme, _)| scheme)
             .filter(|scheme| *scheme == kind),
     }
-}
-
-fn cells(line: &str, separator: char) -> impl Iterator<Item = &str> {
-    let mut is_quoted = false;
-    line.split(move |c| {
-        is_quoted ^= c == '"';
-        c == separator && !is_quoted
-    })
 }
 
 pub(super) fn is_blank(c: char) -> bool {

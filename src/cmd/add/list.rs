@@ -10,13 +10,14 @@ use probity_input::text;
 use probity_resources::proposal::Subject;
 
 use super::columns::{Columns, Warnings, is_blank, trim};
+use super::row::{Row, remove_padding};
 use crate::Fail;
 use crate::output::print_err;
 
 /// More targets belong into one probe, or into an inventory.
 const TARGETS_MAX: usize = 1_000;
 const LIST_BYTES_MAX: u64 = 1 << 20;
-const CELL_LINES_MAX: usize = 100;
+const TITLE_LINES_MAX: usize = 200;
 const PROBLEMS_MAX: usize = 20;
 /// No top-level domain is spelled like these.
 const FILE_ENDINGS: [&str; 7] = ["txt", "csv", "tsv", "list", "yaml", "yml", "json"];
@@ -73,46 +74,72 @@ fn read_list(argument: &str) -> Result<Option<String>, String> {
     if probity_resources::has_resources(&text) { Err(of_resources) } else { Ok(Some(text)) }
 }
 
-fn parse_list(name: &str, text: &str) -> Vec<Result<Subject, String>> {
-    let text = text.replace("\r\n", "\n");
-    let lines: Vec<&str> = text.split(['\n', '\r']).collect();
-    // Titles may stand above the heading, but targets may not.
-    let mut above = lines.iter().take_while(|line| {
+type Entry = Result<Subject, String>;
+
+/// Returns the index of the line with the headings. Titles may stand above it, but targets may not.
+fn find_heading(lines: &[&str]) -> Option<(usize, Columns)> {
+    let above = lines.iter().take(TITLE_LINES_MAX).take_while(|line| {
         is_comment(line)
             || !line.contains("://") && (trim(line).contains(' ') || !line.contains('.'))
     });
-    let start = above.position(|line| Columns::of(line).is_some());
-    let column = start.and_then(|start| Columns::of(lines[start]));
-    let mut warnings = Warnings::new();
-    if let Some((column, start)) = column.zip(start) {
-        column.warn_of_others(lines[start], &mut warnings);
-    }
+    above.enumerate().find_map(|(i, line)| Some((i, Columns::of(line)?)))
+}
+
+/// Returns each target with the number of its line.
+fn parse_entries(text: &str, warnings: &mut Warnings) -> Vec<(usize, Entry)> {
+    let text = text.replace("\r\n", "\n");
+    let lines: Vec<&str> = text.split(['\n', '\r']).collect();
+    let Some((heading, columns)) = find_heading(&lines) else {
+        let filled = (1..).zip(lines).filter(|(_, line)| !is_comment(line) && !is_empty(line));
+        return filled.take(TARGETS_MAX + 1).map(|(at, line)| (at, parse_cell(line))).collect();
+    };
+    columns.warn_of_others(lines[heading], warnings);
+    let body = remove_padding(&lines[heading + 1..].join("\n"), columns.separator);
     let mut all = Vec::new();
-    let mut rows = lines.iter().enumerate().skip(start.map_or(0, |start| start + 1));
-    while let Some((i, line)) = rows.next() {
-        if is_comment(line) || line.chars().all(|c| is_blank(c) || ",;\"".contains(c)) {
-            continue;
+    let mut rest = body.as_str();
+    let mut number = heading + 2;
+    while let Some(mut consumed) = rest.split_inclusive('\n').next()
+        && all.len() <= TARGETS_MAX
+    {
+        if is_marked(consumed.trim_start_matches(is_blank)) {
+            if consumed.contains(char::from(columns.separator))
+                && columns.has_later_address(&Row::read(consumed, columns.separator))
+            {
+                warnings.insert(format!(
+                    "line {number} is skipped as a comment: to add it, put its first cell in quotes"
+                ));
+            }
+        } else if !is_empty(consumed) {
+            let row = Row::read(rest, columns.separator);
+            consumed = row.text;
+            all.extend(parse_row(&row, columns, warnings).map(|entry| (number, entry)));
         }
-        let mut row = line.to_string();
-        // A quoted cell of a table can have line breaks. A line with a URL is never a part of one.
-        if column.is_some() && has_open_quote(line) {
-            let mut more = rows
-                .clone()
-                .take(CELL_LINES_MAX)
-                .map(|(_, line)| line)
-                .take_while(|line| !line.split('"').next().unwrap_or_default().contains("://"));
-            let count = more.position(|line| has_open_quote(line)).map_or(0, |last| last + 1);
-            row.extend(rows.by_ref().take(count).flat_map(|(_, line)| [" ", *line]));
-        }
-        let cell = column.map_or_else(|| row.clone(), |column| column.target(&row, &mut warnings));
-        let mut subject = parse_cell(&cell);
-        if let (Some(column), Ok(subject)) = (column, &mut subject) {
-            column.name(&row, subject);
-        }
-        all.push(subject.map_err(|why| format!("{name}:{}: {why}", i + 1)));
-        if all.len() > TARGETS_MAX {
-            break;
-        }
+        number += consumed.matches('\n').count();
+        rest = &rest[consumed.len()..];
+    }
+    all
+}
+
+/// Returns `None` for a comment that a spreadsheet has put in quotes.
+fn parse_row(row: &Row<'_>, columns: Columns, warnings: &mut Warnings) -> Option<Entry> {
+    if row.has_open_quote() {
+        return Some(Err("a quote is not closed: expected \" at the end of its cell".to_owned()));
+    }
+    if is_comment(row.cell(Some(0))) && !columns.has_later_address(row) {
+        return None;
+    }
+    let mut entry = parse_cell(&columns.target(row, warnings));
+    if let Ok(subject) = &mut entry {
+        columns.name(row, subject);
+    }
+    Some(entry)
+}
+
+fn parse_list(name: &str, text: &str) -> Vec<Entry> {
+    let mut warnings = Warnings::new();
+    let mut all = Vec::new();
+    for (line, entry) in parse_entries(text, &mut warnings) {
+        all.push(entry.map_err(|why| format!("{name}:{line}: {why}")));
     }
     for warning in warnings.iter().take(PROBLEMS_MAX) {
         print_err!("warning: {name}: {warning}");
@@ -126,12 +153,16 @@ fn parse_list(name: &str, text: &str) -> Vec<Result<Subject, String>> {
     all
 }
 
-fn has_open_quote(line: &str) -> bool {
-    line.matches('"').count() % 2 == 1
+fn is_empty(line: &str) -> bool {
+    line.chars().all(|c| is_blank(c) || ",;\"".contains(c))
 }
 
 fn is_comment(line: &str) -> bool {
-    trim(line).starts_with('#') || line.starts_with("```")
+    is_marked(trim(line))
+}
+
+fn is_marked(text: &str) -> bool {
+    text.starts_with('#') || text.starts_with("```")
 }
 
 fn parse_cell(cell: &str) -> Result<Subject, String> {
@@ -167,6 +198,10 @@ mod tests {
             "- \"https://a.test/?x=1,2\",\r* db.test:5432",
             "Our sites\nName,URL\n\"Shop,\nnew\",\"https://a.test/?x=1,2\"\n,\nDB,db.test:5432",
             "url;name\nhttps://a.test/?x=1,2;Shop\ndb.test:5432;DB",
+            "\"name\",\"url\"\n\"#1 Store\",\"a.test/?x=1,2\"\n\"#N/A\",\"db.test:5432\"\n",
+            "url,note\n\"a.test/?x=1,2\",\"see\nhttps://wiki.test\n# 2\"\ndb.test:5432,19\" rack",
+            "name, url\nShop, \"a.test/?x=1,2\"\n# old,\"\n\"# a, b\",\nDB, db.test:5432",
+            "```csv\nsep=;\nhost;port\ra.test/?x=1,2;\r  \rdb.test;5432.0\r```",
         ] {
             assert_eq!(urls(text).expect(text), ["https://a.test/?x=1,2", "tcp://db.test:5432"]);
         }
@@ -179,5 +214,26 @@ mod tests {
             let error = urls(&format!("b.test\n{line}")).expect_err(line);
             assert!(error.starts_with("list:2: "), "{error}");
         }
+    }
+
+    #[test]
+    fn open_quote_does_not_hide_later_rows() {
+        for later in ["c.test,y\n", "c.test,\"y\n", "c.test,\"y\"\n"] {
+            let text = format!("url,note\na.test,\"two\nlines\"\nb.test,\"x\n{later}");
+
+            let error = urls(&text).expect_err(later);
+
+            assert!(error.starts_with("list:4: a quote is not closed"), "{error}");
+        }
+    }
+
+    #[test]
+    fn row_that_looks_like_a_comment_gets_a_warning() {
+        let mut warnings = Warnings::new();
+
+        parse_entries("name,url\n# shops\n#4711,a.test\n", &mut warnings);
+
+        let starts = Vec::from_iter(warnings.iter().filter_map(|one| one.split(':').next()));
+        assert_eq!(starts, ["line 3 is skipped as a comment"]);
     }
 }

@@ -6,6 +6,7 @@ mod columns;
 mod folder;
 mod list;
 mod receivers;
+mod row;
 pub(super) mod stored;
 
 use std::collections::{BTreeMap, BTreeSet};
