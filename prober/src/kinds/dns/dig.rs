@@ -1,5 +1,7 @@
 //! Recognises the data of a record in the form that dig prints.
 
+use std::net::Ipv6Addr;
+
 use hickory_proto::rr::Record;
 use probity_resources::record_type_name;
 
@@ -20,6 +22,7 @@ pub(super) fn is_data_of(record: &Record, wanted: &str) -> bool {
     let is_same_base64 = |fields| joined(found, fields) == joined(wanted, fields);
     match record_type_name(record.record_type().into()).as_str() {
         _ if found.starts_with("\\# ") => is_same_hex(2),
+        "AAAA" => wanted.parse::<Ipv6Addr>().is_ok_and(|ip| found.parse::<Ipv6Addr>() == Ok(ip)),
         "SSHFP" => is_same_hex(2),
         "DS" | "CDS" | "DLV" | "TA" | "TLSA" | "SMIMEA" | "ZONEMD" => is_same_hex(3),
         "DHCID" | "OPENPGPKEY" => is_same_base64(0),
@@ -38,5 +41,21 @@ pub(super) fn is_data_of(record: &Record, wanted: &str) -> bool {
             let plain = |text: &str| text.trim_end_matches('.').replace("\\032", "\\ ");
             plain(found).eq_ignore_ascii_case(&plain(wanted))
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use hickory_proto::rr::{Name, RData};
+
+    use super::*;
+
+    #[test]
+    fn ipv6_address_matches_in_any_spelling() {
+        let address: Ipv6Addr = "2001:db8::1".parse().expect("an address");
+        let record = Record::from_rdata(Name::root(), 60, RData::AAAA(address.into()));
+
+        assert!(is_data_of(&record, "2001:0DB8:0:0:0:0:0:0001"));
+        assert!(!is_data_of(&record, "2001:db8::2"));
     }
 }
