@@ -75,6 +75,9 @@ fn signal_of(name: &str, value: &str) -> Option<JobSignal> {
     let is_in = |words: &str| words.split(' ').any(|word| word.eq_ignore_ascii_case(value));
     let has_failed = match name {
         "success" if is_in("0 1") => value == "0",
+        _ if name.starts_with("exit") && EXIT_FIELDS.contains(&name) => {
+            value.parse::<i64>().is_ok() && !is_in(GOOD)
+        }
         _ if EXIT_FIELDS.contains(&name) => value.parse::<i16>().is_ok() && !is_in(GOOD),
         _ if !RESULT_FIELDS.contains(&name) || value.is_empty() || is_in(GOOD) => false,
         _ if is_in(STARTED) => return Some(JobSignal::Start),

@@ -107,8 +107,7 @@ impl IntoResponse for Rejection {
                 (StatusCode::NOT_FOUND, "no push check has this token\n").into_response()
             }
             Rejection::UnknownSignal => {
-                let why =
-                    "expected /start, /fail or an exit status from 0 to 255 after the token\n";
+                let why = "expected /start, /fail or an exit status after the token\n";
                 (StatusCode::BAD_REQUEST, why).into_response()
             }
             Rejection::Preview => {
@@ -213,7 +212,7 @@ impl Inbox {
 }
 
 /// Reads what follows the token. Returns the signal, and the exit status if it is a failure.
-fn parse_signal(suffix: &str) -> Option<(JobSignal, Option<u8>)> {
+fn parse_signal(suffix: &str) -> Option<(JobSignal, Option<i64>)> {
     match suffix {
         "" => Some((JobSignal::Success, None)),
         "start" => Some((JobSignal::Start, None)),
@@ -227,7 +226,7 @@ fn parse_signal(suffix: &str) -> Option<(JobSignal, Option<u8>)> {
 
 /// Returns the exit status and the end of the body as one line, without secrets. The end of a job's
 /// output usually has its error.
-fn message(exit_status: Option<u8>, body: &[u8], token: &str) -> String {
+fn message(exit_status: Option<i64>, body: &[u8], token: &str) -> String {
     let end = String::from_utf8_lossy(&body[body.len().saturating_sub(SEARCHED_BYTES)..]);
     let end = redact::for_log(&without_colours(&end)).replace(token, HIDDEN);
     let words = end.split(|c: char| c.is_whitespace() || is_active(c)).filter(|w| !w.is_empty());
@@ -269,8 +268,9 @@ mod tests {
             ("start", Some((Start, None))),
             ("fail", Some((Failure, None))),
             ("255", Some((Failure, Some(255)))),
-            ("256", None),
-            ("-1", None),
+            ("3221225477", Some((Failure, Some(3_221_225_477)))),
+            ("-1", Some((Failure, Some(-1)))),
+            ("1.5", None),
             ("start/1", None),
         ] {
             assert_eq!(parse_signal(suffix), wanted, "{suffix}");

@@ -57,7 +57,7 @@ fn job_reports_to_any_coordinator_and_across_a_killed_leader() {
         (1, "/start", &["--head"], "200"),
         (2, "/0", &["-X", "POST"], "200"),
         (0, "x", &[], "404"),
-        (1, "/256", &[], "400"),
+        (1, "/1.5", &[], "400"),
         (2, "", &["-X", "DELETE"], "405"),
         (2, "", &["-A", "Slackbot-LinkExpanding 1.0"], "403"),
         (2, "?status=down", &["-X", "PUT"], "200"),
