@@ -37,6 +37,14 @@ pub fn is_for_faults_only(prober: &ProberRecord) -> bool {
     prober.capabilities.iter().any(|capability| capability.name == FAULTS_ONLY)
 }
 
+/// The hint for a name that [`is_valid_name`] rejects.
+pub const NAME_HINT: &str = "expected up to 63 letters, digits, -, . and _, and not the word all";
+
+/// Whether an invitation can name this zone. In `placement.zones`, `all` means every zone.
+pub fn is_valid_name(name: &str) -> bool {
+    name != "all" && crate::names::check_party(name).is_ok()
+}
+
 /// The name of a zone for people.
 pub fn shown(zone: &str) -> &str {
     if zone.is_empty() { "(no zone)" } else { zone }
@@ -67,5 +75,10 @@ mod tests {
             let prober = ProberRecord { name: name.to_owned(), labels, ..Default::default() };
             assert_eq!(of(&prober), zone, "{name}");
         }
+    }
+
+    #[test]
+    fn all_is_not_the_name_of_a_zone() {
+        assert_eq!(["eu-1", "all", "New York"].map(is_valid_name), [true, false, false]);
     }
 }

@@ -38,6 +38,7 @@ fn contradictions_are_refused() {
         ("zones: [all, fra]", "beside other zones"),
         ("zones: [fra, fra]", "listed twice"),
         ("zones: [' ']", "invalid zone"),
+        (&format!("zones: {}", "a".repeat(2_000)), "too long"),
         ("zones: []", "0 zones"),
         (&format!("zones: {:?}", Vec::from_iter(0..17)), "17 zones"),
         ("zones: [fra], selector: {matchLabels: {zone: sin}}", "both zones and the selector"),
@@ -97,6 +98,17 @@ fn private_target_stays_in_the_zone_in_which_it_has_succeeded() {
 
         let yaml = propose(&Subject::parse(target).unwrap(), samples, &options).yaml;
 
-        assert_eq!(probe_in(&yaml).placement.unwrap().zones.concat(), expected, "{yaml}");
+        let spec = crate::short_forms::parse_text(&yaml).resources.remove(0).resource.spec;
+        let Some(probity_proto::v1::resource::Spec::Probe(probe)) = spec else { panic!("{yaml}") };
+        assert_eq!(probe.placement.unwrap().zones.concat(), expected, "{yaml}");
     }
+}
+
+#[test]
+fn zone_that_cannot_be_invited_gets_a_warning() {
+    let file = SourceFile { name: String::new(), text: placed("zones: [fra, New York]") };
+
+    let warnings = parse(&[file], "default").warnings;
+
+    assert!(warnings.iter().any(|one| one.message.contains("New York")), "{warnings:?}");
 }

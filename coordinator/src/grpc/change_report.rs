@@ -13,9 +13,9 @@ use probity_core::notes::Note;
 use probity_core::slo::{detection_time, objectives, policy};
 use probity_core::{Key, Record, State, resource_key};
 use probity_proto::ResourceKind;
-use probity_proto::key;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
+use probity_proto::{key, zone};
 use probity_resources::{ParsedResource, Problem};
 use probity_rpc::v1::{AppliedChange, ProblemMessage};
 
@@ -267,7 +267,23 @@ pub(super) fn silent_notes(
     notes.extend(dependencies::warnings(state, change, resource, |of| of == resource.namespace));
     notes.extend(reach::unused_receiver(state, change, resource).map(Note::from));
     notes.extend(reach::untested_receiver(resource, answers).map(Note::from));
+    notes.extend(unknown_zones_note(state, resource).map(Note::from));
     notes
+}
+
+/// Names the listed zones of a probe that have no prober, such as a misspelt one.
+fn unknown_zones_note(state: &State, resource: &Resource) -> Option<String> {
+    let Some(Spec::Probe(probe)) = &resource.spec else { return None };
+    let mut zones = probe.placement.as_ref()?.zones.clone();
+    zones.retain(|name| !state.probers.iter().any(|prober| zone::of(prober) == name.as_str()));
+    if zones.is_empty() {
+        return None;
+    }
+    Some(format!(
+        "probe {} lists zones without a prober: {}; `probity zones` shows the known ones",
+        resource.name,
+        zones.join(", ")
+    ))
 }
 
 #[cfg(test)]
@@ -307,5 +323,19 @@ mod tests {
             });
             assert_eq!(stored_window(&state, &lasting(applied), now).as_deref(), Some(text));
         }
+    }
+
+    #[test]
+    fn listed_zone_without_a_prober_is_named() {
+        let mut state = State::new();
+        let labels = [("zone".to_owned(), "fra".to_owned())].into();
+        state.probers.put(ProberRecord { name: "p".to_owned(), labels, ..Default::default() });
+        let text = "apiVersion: probity/v1\nkind: Probe\nmetadata: {name: a}\n\
+                    spec: {target: 'https://a.test', placement: {zones: [fra, sni]}}";
+        let probe = crate::drafts::parse::one(ResourceKind::Probe, "shop", text).expect("a probe");
+
+        let note = unknown_zones_note(&state, &probe).expect("a note");
+
+        assert!(note.contains("without a prober: sni;"), "{note}");
     }
 }

@@ -32,8 +32,8 @@ fn check_terms(terms: &Invitation, valid: Duration) -> Result<String, Status> {
     let zone = terms.labels.get(zone::LABEL).cloned().unwrap_or_default();
     // A pool scales for months, with the token in its template.
     let valid_max = if terms.pool > 0 { BEARER_VALID_MAX } else { ENROL_VALID_MAX };
-    let problem = if names::check_party(&zone).is_err() {
-        format!("invalid zone {zone:?}: expected up to 63 letters, digits, -, . and _")
+    let problem = if !zone::is_valid_name(&zone) {
+        format!("invalid zone {zone:?}: {}", zone::NAME_HINT)
     } else if !terms.name.is_empty() && names::check_party(&terms.name).is_err() {
         format!("invalid name {:?}: expected up to 63 letters, digits, -, . and _", terms.name)
     } else if terms.pool > POOL_MAX {

@@ -11,6 +11,8 @@ use crate::read::int_in;
 
 /// Limit for the probers of one check.
 const COUNT_MAX: u32 = 1_000;
+/// Each check stores the names of its zones.
+const ZONE_BYTES_MAX: usize = 1_024;
 
 fields! {
     pub(super) struct PlacementFields {
@@ -57,6 +59,11 @@ pub(super) fn placement(f: PlacementFields, mistakes: &mut Mistakes) -> Placemen
         Placement { selector, all, count, spread_by, all_zones, zones, ..Placement::default() };
     if let Some((message, hint)) = contradiction(&placement) {
         here.mistake(mistakes, "zones", message, hint);
+    } else if let Some(name) = placement.zones.iter().find(|name| !zone::is_valid_name(name)) {
+        // A prober's own configuration can still have such a label.
+        let (path, place) = here.at().locate("zones");
+        let message = format!("`probity invite` rejects the zone {name:?}");
+        mistakes.warn(&path, place, &message, zone::NAME_HINT);
     }
     placement
 }
@@ -76,6 +83,8 @@ fn contradiction(placement: &Placement) -> Option<(String, &'static str)> {
     zones.iter().enumerate().find_map(|(i, name)| {
         if name == "all" {
             Some(("all cannot stand beside other zones".to_owned(), "write all, or only names"))
+        } else if name.len() > ZONE_BYTES_MAX {
+            Some(("the name of a zone is too long".to_owned(), zone::NAME_HINT))
         } else if name.trim().is_empty() {
             Some((format!("invalid zone {name:?}"), "expected a list such as [office, frankfurt]"))
         } else if zones[..i].contains(name) {
