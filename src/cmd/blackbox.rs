@@ -11,6 +11,7 @@ use probity_prober::ProbeContext;
 use probity_prober::blackbox::{self, Exporter, Options, PROBE_LOG, Web, WebOptions};
 use probity_prober::kinds::ContextConfig;
 use probity_prober::policy::AddressPolicy;
+use probity_resources::blackbox::Prober;
 use probity_rpc::redact::LogWriter;
 use probity_server::connections::Connections;
 use probity_server::descriptors::{ConnectionLimits, limit};
@@ -87,6 +88,14 @@ pub(super) async fn run(args: BlackboxArgs) -> Outcome {
 fn check(args: &BlackboxArgs) -> Outcome {
     let config = blackbox::load(&args.config_file).map_err(Fail::no)?;
     web(args)?;
+    for (name, module) in &config.modules {
+        if matches!(&module.prober, Prober::Http(http) if http.excludes_own_compression()) {
+            print_err!(
+                "warning: module {name} expects a compression that its Accept-Encoding excludes, \
+                 which blackbox_exporter rejects: change one of them"
+            );
+        }
+    }
     let broken: Vec<_> = config.modules.iter().filter(|(_, m)| !m.problems.is_empty()).collect();
     for (name, module) in &broken {
         for problem in &module.problems {

@@ -137,6 +137,20 @@ impl Default for Http {
     }
 }
 
+impl Http {
+    /// Whether the header `Accept-Encoding` rules out the expected compression.
+    pub fn excludes_own_compression(&self) -> bool {
+        let header = self.headers.iter().find(|(n, _)| n.eq_ignore_ascii_case("accept-encoding"));
+        let Some((_, value)) = header else { return false };
+        let value = value.to_ascii_lowercase().replace(' ', "");
+        let weights: BTreeMap<&str, &str> =
+            value.split(',').map(|item| item.split_once(";q=").unwrap_or((item, "1"))).collect();
+        let weight = weights.get(self.compression.as_str()).or(weights.get("*"));
+        let is_accepted = weight.is_some_and(|q| !q.trim_matches(['0', '.']).is_empty());
+        !(is_accepted || self.compression.is_empty() || value.is_empty())
+    }
+}
+
 pub(super) fn http(f: &mut Fields<'_>, r: &mut Report) -> Http {
     let codes = items(f, "valid_status_codes", r);
     let code = |text: &str| {

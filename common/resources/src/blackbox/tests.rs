@@ -165,3 +165,15 @@ fn dns_and_tcp_options_are_read() {
     assert_eq!(tcp.query_response[0].expect, Some(Expect::Line("^+OK".to_owned())));
     assert!(tcp.tls && tcp.source_address == "10.0.0.1");
 }
+
+#[test]
+fn accept_encoding_can_contradict_the_compression() {
+    for (header, expected) in
+        [("br", true), ("*, gzip; q=0.0", true), ("br, GZIP;q=0.5", false), ("*", false)]
+    {
+        let options = format!("compression: gzip, headers: {{Accept-Encoding: '{header}'}}");
+        let module = parse_module(&format!("    prober: http\n    http: {{{options}}}"));
+        let Prober::Http(http) = module else { panic!("not http") };
+        assert_eq!(http.excludes_own_compression(), expected, "{header}");
+    }
+}
