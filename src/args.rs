@@ -119,7 +119,7 @@ pub(crate) enum Command {
     /// Monitor targets or files from this machine, with alerts and the web page
     Up(Box<UpArgs>),
     /// Look at targets, and write a probe for each; needs no server
-    Add(AddArgs),
+    Add(Box<AddArgs>),
     /// Print the command with which a host in another place joins as a prober
     Invite(InviteArgs),
     /// Join a server with the command that `invite` or `cluster grow` has printed

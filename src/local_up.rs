@@ -4,6 +4,7 @@
 //! locks that file while it runs. So a file that is left over or copied leads no command astray.
 //! Two more such files list the folders of `up` for `add`, and all its files for `backup`.
 
+use std::collections::BTreeMap;
 use std::fs::{File, TryLockError};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -49,6 +50,12 @@ pub(crate) struct LocalFiles {
     /// The zone of its probers. The demo has several, and release 0.5.0 names none.
     #[serde(default)]
     pub(crate) zone: Option<String>,
+    /// Release 0.5.0 names none, and reads no requests of `add`.
+    #[serde(default)]
+    pub(crate) data_dir: Option<PathBuf>,
+    /// The values of `--set`.
+    #[serde(default)]
+    pub(crate) parameters: BTreeMap<String, String>,
 }
 
 impl LocalFiles {

@@ -4,13 +4,18 @@ use std::path::PathBuf;
 
 use clap::builder::PossibleValuesParser;
 use clap::{ArgGroup, Args};
+use probity_proto::names::Name;
+use probity_proto::units::parse_duration;
 use probity_resources::chat::FORMATS;
 use probity_resources::proposal::slo_percent;
+
+use super::probe::CheckArgs;
 
 #[derive(Debug, Args)]
 #[command(
     mut_group("new", |group| group.arg("all_zones").required(true)),
     after_help = "Examples:\n  probity add https://shop.example.com tcp://db.example.com:5432\n  \
+        probity add https://api.example.com --name api --interval 10s -H 'X-Api-Key: KEY'\n  \
         probity add urls.txt --slo 99.9%\n  probity add --notify https://ntfy.sh/my-secret-topic"
 )]
 pub(crate) struct AddArgs {
@@ -19,9 +24,18 @@ pub(crate) struct AddArgs {
     /// Let the public targets in the files that earlier releases wrote run in all zones
     #[arg(long, conflicts_with_all = ["targets", "notify", "slo", "insecure", "format"])]
     pub(crate) all_zones: bool,
-    /// Directory for the secret of --notify
-    #[arg(long, value_name = "DIR", default_value = "probity-data/secrets", requires = "notify")]
-    pub(crate) secrets_dir: PathBuf,
+    /// Directory for the URL of --notify and for credentials [default: that of the running `up`, or
+    /// probity-data/secrets]
+    #[arg(long, value_name = "DIR", requires = "new")]
+    pub(crate) secrets_dir: Option<PathBuf>,
+    /// Name of the probe, for a single target [default: derived from the target]
+    #[arg(long, value_parser = Name::parse, requires = "targets")]
+    pub(crate) name: Option<Name>,
+    /// Time between two runs [default: 30s]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, requires = "targets")]
+    pub(crate) interval: Option<u64>,
+    #[command(flatten)]
+    pub(crate) check: CheckArgs,
 }
 
 /// What to write files for.

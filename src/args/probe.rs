@@ -80,14 +80,31 @@ pub(crate) struct ProbeArgs {
     targets: Vec<String>,
     #[command(flatten)]
     pub(crate) files: ProbeFilesArgs,
-    /// Time limit for a run
+    #[command(flatten)]
+    check: CheckArgs,
+    /// Do not verify certificates
+    #[arg(short = 'k', long, help_heading = "TLS")]
+    insecure: bool,
+    /// Number of runs, one per second
+    #[arg(
+        short = 'c',
+        long,
+        default_value_t = 1,
+        value_parser = clap::value_parser!(u32).range(1..=1_000_000)
+    )]
+    pub(crate) count: u32,
+}
+
+// The flags that describe a check. `probe` runs it, and `add` writes it into a file.
+#[derive(Debug, Args)]
+pub(crate) struct CheckArgs {
     #[arg(
         long,
-        default_value = DEFAULT_TIMEOUT,
+        help = format!("Time limit for a run [default: {DEFAULT_TIMEOUT}]"),
         value_parser = units::parse_duration,
         value_name = "DURATION"
     )]
-    timeout: u64,
+    pub(crate) timeout: Option<u64>,
     #[command(flatten)]
     net: NetArgs,
     #[command(flatten)]
@@ -133,19 +150,11 @@ pub(crate) struct ProbeArgs {
         value_name = "safe|full|none"
     )]
     second_look: LookMode,
-    /// Number of runs, one per second
-    #[arg(
-        short = 'c',
-        long,
-        default_value_t = 1,
-        value_parser = clap::value_parser!(u32).range(1..=1_000_000)
-    )]
-    pub(crate) count: u32,
 }
 
-impl ProbeArgs {
+impl CheckArgs {
     /// Returns the options that all targets share, and the secrets that these options refer to.
-    fn options(&self) -> Result<(ProbeOptions, Secrets), String> {
+    pub(crate) fn options(&self) -> Result<(ProbeOptions, Secrets), String> {
         let mut secrets = BTreeMap::new();
         let (tls, tcp_tls, starttls) = self.tls.options(&mut secrets)?;
         let unescaped = self
@@ -162,7 +171,7 @@ impl ProbeArgs {
             tcp_tls,
             starttls,
             exchange: (unescaped, self.expect.clone().unwrap_or_default()),
-            timeout_us: self.timeout,
+            timeout_us: self.timeout.unwrap_or(units::parse_duration(DEFAULT_TIMEOUT)?),
             retries: self.retries,
             invert: self.invert,
             limits: self.max_duration.clone(),
@@ -173,14 +182,27 @@ impl ProbeArgs {
         Ok((options, secrets))
     }
 
+    /// The value of `--min-days`, if it is given.
+    pub(crate) fn min_days(&self) -> Option<u32> {
+        self.tls.min_days
+    }
+
+    /// The value of `--max-redirs`, if it is given.
+    pub(crate) fn redirects_max(&self) -> Option<u32> {
+        self.http.max_redirs
+    }
+}
+
+impl ProbeArgs {
     /// Whether the user has chosen the HTTP statuses that are good.
     pub(crate) fn has_status_flag(&self) -> bool {
-        !self.http.expect_status.is_empty()
+        !self.check.http.expect_status.is_empty()
     }
 
     /// Returns the checks to run. The error contains all mistakes.
     pub(crate) fn checks(&self) -> Result<(Vec<CheckSpec>, Secrets), Vec<String>> {
-        let (options, secrets) = self.options().map_err(|problem| vec![problem])?;
+        let (mut options, secrets) = self.check.options().map_err(|problem| vec![problem])?;
+        options.tls.skip_verify = self.insecure;
         let (checks, wrong): (Vec<_>, Vec<_>) = self
             .targets
             .iter()

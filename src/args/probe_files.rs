@@ -6,7 +6,7 @@ use clap::Args;
 
 const FILES: &str = "Probe files";
 /// The arguments that describe a probe. With files, they would have no effect.
-const OF_TARGETS: [&str; 13] = [
+const OF_TARGETS: [&str; 14] = [
     "targets",
     "timeout",
     "send",
@@ -17,6 +17,7 @@ const OF_TARGETS: [&str; 13] = [
     "fail_on",
     "second_look",
     "count",
+    "insecure",
     "NetArgs",
     "TlsArgs",
     "HttpArgs",

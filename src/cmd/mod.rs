@@ -104,7 +104,7 @@ pub(crate) async fn run(cli: Cli, commit: Option<&str>) -> Outcome {
         Command::GameDay(GameDayCommand::Plan(args)) if !args.alone.file.is_empty() => {
             return up::run_job(Job::new(Goal::Plan, *args, &global)).await;
         }
-        Command::Add(args) => return add::run(args, &global).await,
+        Command::Add(args) => return add::run(*args, &global).await,
         Command::Coordinator(args) => return server::coordinator(args).await,
         Command::Prober(args) if args.joined => return join::serve(args).await,
         Command::Prober(args) => return server::prober(args).await,

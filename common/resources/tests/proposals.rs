@@ -281,3 +281,38 @@ fn each_kind_with_tls_can_accept_any_certificate() {
         assert!(kind.description().tls_use().options.unwrap().skip_verify, "{yaml}");
     }
 }
+
+#[test]
+fn credentials_beside_an_accepted_denial_get_a_warning() {
+    let yaml = proposed(&[Sample { status: 401, ..good("") }]).yaml;
+    let half = yaml.replace("  http:\n", "  http:\n    auth: {bearer: {secretRef: token}}\n");
+    let whole = half.replace("[2xx, 401]", "[2xx]");
+
+    let warns = |text: String| parse_text(&text).warnings.iter().any(|w| w.message.contains("401"));
+
+    assert_eq!([yaml, half, whole].map(warns), [false, true, false]);
+}
+
+#[test]
+fn port_of_mysql_gets_one_sample_and_a_warning() {
+    let subject = Subject::parse("db.test:3306").unwrap();
+
+    let note = propose(&subject, &[good("")], &Options::default()).note.unwrap();
+
+    assert!(note.contains("max_connect_errors"), "{note}");
+    assert!(subject.allows_only_one_sample());
+}
+
+#[test]
+fn proposal_is_valid_with_any_interval() {
+    let options = Options { name: "a".into(), ..Options::default() };
+    for interval in ["100ms", "1s", "9s", "1h", "1d"] {
+        let fields = serde_json::json!({"interval": interval});
+        let subject = Subject::parse("a.test").unwrap().with_fields(fields).unwrap();
+        for duration_us in [1_000, 2_000_000] {
+            let yaml = propose(&subject, &[Sample { duration_us, ..good("") }], &options).yaml;
+
+            assert!(parse_text(&yaml).problems.is_empty(), "{yaml}");
+        }
+    }
+}

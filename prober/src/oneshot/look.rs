@@ -80,9 +80,7 @@ fn is_untrusted(result: &RunResult) -> bool {
 }
 
 async fn take_samples(context: &ProbeContext, subject: &Subject) -> Vec<Sample> {
-    // A registry is asked once, and a server for SSH or mail may ban a client that keeps leaving.
-    let is_once = ["domain:", "ssh:", "smtp:"].iter().any(|start| subject.url().starts_with(start));
-    let runs = if is_once { 1 } else { RUNS };
+    let runs = if subject.allows_only_one_sample() { 1 } else { RUNS };
     let began = Instant::now();
     let mut samples = Vec::new();
     let mut reads_body = true;
@@ -90,7 +88,7 @@ async fn take_samples(context: &ProbeContext, subject: &Subject) -> Vec<Sample> 
         if !samples.is_empty() {
             tokio::time::sleep(PAUSE).await;
         }
-        let reader = Reader::of(subject.check(), reads_body);
+        let reader = Reader::of(subject, reads_body);
         let procedure = reader.as_ref().map(|reader| reader as &dyn Procedure);
         let result =
             kinds::run_with(context, subject.check(), &RunInfo::default(), procedure).await;
@@ -116,11 +114,12 @@ struct Reader {
 }
 
 impl Reader {
-    fn of(spec: &CheckSpec, reads_body: bool) -> Option<Reader> {
-        let Some(Kind::Http(mut check)) = spec.kind.clone()?.kind else { return None };
+    fn of(subject: &Subject, reads_body: bool) -> Option<Reader> {
+        let Some(Kind::Http(mut check)) = subject.check().kind.clone()?.kind else { return None };
         let expect = check.expect.get_or_insert_default();
-        // A server that wants a login is up.
-        expect.status.extend([401, 403].map(|status| StatusRange { from: status, to: status }));
+        if subject.accepts_denial() {
+            expect.status.extend([401, 403].map(|status| StatusRange { from: status, to: status }));
+        }
         if reads_body {
             // The body is then decoded as it will be for the proposed assertion.
             let assertion = Some(body_assertion::Assertion::Contains(String::new()));

@@ -125,9 +125,13 @@ async fn propose_probe(
     let mut proposal = propose(&subject, &samples, &options);
     if let Some(untrusted) = samples.iter().find(|sample| sample.is_untrusted) {
         let failure = shorten(untrusted.failure.as_deref().unwrap_or_default(), FAILURE_CHARS_MAX);
+        let field = match subject.kind().key() {
+            "tls" => "tls.ca".to_owned(),
+            kind => format!("{kind}.tls.ca"),
+        };
         let mut note = format!(
-            "{failure}\nFor a self-signed device, tick \"Accept any certificate\", or trust its \
-             own with tls.ca."
+            "{failure}\nFor a self-signed device, tick \"Accept any certificate\", or paste its \
+             CA's certificate as PEM into {field}."
         );
         if let Some(full) = propose_for_untrusted(context, &subject, &options).await {
             proposal.yaml = full.yaml;

@@ -1,4 +1,4 @@
-//! The flags of `probity probe` for the connection, TLS and HTTP. Names and formats follow curl
+//! The flags of `probe` and `add` for the connection, TLS and HTTP. Names and formats follow curl
 //! where it has the same flag.
 
 use std::collections::BTreeMap;
@@ -90,9 +90,6 @@ fn host_address(text: &str) -> Result<(String, IpAddr), String> {
 
 #[derive(Debug, Args)]
 pub(super) struct TlsArgs {
-    /// Do not verify certificates
-    #[arg(short = 'k', long, help_heading = TLS)]
-    insecure: bool,
     /// Additional certificate authorities, in PEM
     #[arg(long, value_name = "FILE", help_heading = TLS)]
     cacert: Option<PathBuf>,
@@ -114,12 +111,11 @@ pub(super) struct TlsArgs {
     /// Minimum remaining validity of every certificate in the chain, in days
     #[arg(
         long,
-        default_value_t = 0,
         value_parser = clap::value_parser!(u32).range(0..=i64::from(MIN_DAYS_MAX)),
         value_name = "DAYS",
         help_heading = TLS
     )]
-    min_days: u32,
+    pub(super) min_days: Option<u32>,
     /// Public key that the chain must contain, as sha256/BASE64; repeatable, one match is enough
     #[arg(long, value_parser = pin, value_name = "PIN", help_heading = TLS)]
     pin: Vec<String>,
@@ -173,13 +169,14 @@ impl TlsArgs {
         }
         let options = TlsOptions {
             server_name: self.server_name.clone().unwrap_or_default(),
-            skip_verify: self.insecure,
+            // `probe` and `add` each have their own -k.
+            skip_verify: false,
             client_certificate_secret_ref: secret(&self.cert, "--cert")?,
             client_key_secret_ref: secret(&self.key, "--key")?,
             ca_pem: self.cacert.as_deref().map(read_pem).transpose()?.unwrap_or_default(),
             min_version: self.tls_min.clone().unwrap_or_default(),
             max_version: self.tls_max.clone().unwrap_or_default(),
-            min_days: self.min_days,
+            min_days: self.min_days.unwrap_or(0),
             pins: self.pin.clone(),
             require_staple: self.cert_status,
             old_versions: lowest < "1.2",
@@ -217,15 +214,14 @@ pub(super) struct HttpArgs {
     /// Follow redirects
     #[arg(short = 'L', long, help_heading = HTTP)]
     location: bool,
-    /// Maximum number of redirects that -L follows
+    /// Maximum number of redirects that -L follows [default: 10]
     #[arg(
         long,
-        default_value_t = 10,
         value_parser = clap::value_parser!(u32).range(1..=i64::from(REDIRECTS_MAX)),
         value_name = "N",
         help_heading = HTTP
     )]
-    max_redirs: u32,
+    pub(super) max_redirs: Option<u32>,
     /// HTTP version: auto, 1.1, 2 or 3; 3 uses QUIC, and does not work with --proxy
     #[arg(long, value_parser = http_version, value_name = "VERSION", help_heading = HTTP)]
     http: Option<HttpVersion>,
@@ -245,7 +241,7 @@ pub(super) struct HttpArgs {
         help_heading = HTTP
     )]
     proxy_user: Option<(String, String)>,
-    /// Reuse the connection for the next run (with -c)
+    /// Reuse the connection for the next run
     #[arg(long, help_heading = HTTP)]
     reuse: bool,
     /// Accepted statuses, as 2xx, 200-204 or 301 [default: 2xx,3xx]
@@ -366,7 +362,7 @@ impl HttpArgs {
             json_body,
             form: self.form.clone(),
             auth: auth.map(Box::new),
-            follow_redirects: if self.location { self.max_redirs } else { 0 },
+            follow_redirects: if self.location { self.max_redirs.unwrap_or(10) } else { 0 },
             version: self.http.unwrap_or_default() as i32,
             compression: if self.compressed {
                 CODINGS.iter().map(ToString::to_string).collect()

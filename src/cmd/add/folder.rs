@@ -7,9 +7,11 @@ use std::io::Write;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
+use probity_input::{Node, tree};
 use probity_resources::chat::Format;
 use probity_resources::owned_slo;
 use probity_resources::proposal::Subject;
+use serde_json::Value;
 
 use super::list::identity;
 use super::stored::Stored;
@@ -30,6 +32,13 @@ impl Known {
     pub(super) fn text(&self) -> String {
         std::fs::read_to_string(&self.file).unwrap_or_default()
     }
+
+    /// The probe as its file has it, or null.
+    pub(super) fn probe_document(&self) -> Value {
+        let all = tree::parse(&self.text(), &mut tree::Remaining::default()).unwrap_or_default();
+        let is_own = |one: &Value| one["kind"] == "Probe" && one["metadata"]["name"] == self.name;
+        all.iter().map(Node::json).find(is_own).unwrap_or_default()
+    }
 }
 
 /// A receiver, and the name of the secret with its URL or its key.
@@ -46,7 +55,9 @@ pub(super) struct Folder {
     /// The names of resources of all kinds.
     names: BTreeSet<String>,
     /// The probes, by the identity of their targets.
-    probes: BTreeMap<String, Known>,
+    probes: BTreeMap<String, Vec<Known>>,
+    /// Whether the probes need secrets that come from flags.
+    pub(super) has_credentials: bool,
     /// The receivers, by their secret URL.
     pub(super) receivers: BTreeMap<String, KnownReceiver>,
     /// The receivers whose secret is missing.
@@ -107,7 +118,7 @@ impl Folder {
 
     fn note_targets(&mut self, probe: &Stored, known: &Known) {
         for subject in probe.targets.iter().flat_map(|text| Subject::parse(text)) {
-            self.probes.entry(identity(&subject)).or_insert_with(|| known.clone());
+            self.probes.entry(identity(&subject)).or_default().push(known.clone());
         }
     }
 
@@ -122,9 +133,12 @@ impl Folder {
         }
     }
 
-    /// The probe of a target, in any of its readings.
-    pub(super) fn probe_of(&self, subject: &Subject) -> Option<Known> {
-        let find = |reading: &Subject| self.probes.get(&identity(reading)).cloned();
+    /// The probe of a target, in any of its readings. With a `name`, only that probe counts.
+    pub(super) fn probe_of(&self, subject: &Subject, name: Option<&str>) -> Option<Known> {
+        let find = |reading: &Subject| {
+            let all = self.probes.get(&identity(reading))?;
+            all.iter().find(|known| name.is_none_or(|name| known.name == name)).cloned()
+        };
         find(subject).or_else(|| subject.other_readings().iter().find_map(find))
     }
 
@@ -160,6 +174,13 @@ impl Folder {
     pub(super) fn plan_secret(&mut self, path: PathBuf, text: String) {
         if !exists(&path) {
             self.planned.insert(0, (path, text, 0o600));
+        }
+    }
+
+    pub(super) fn plan_credentials(&mut self, dir: &Path, files: BTreeMap<String, String>) {
+        for (name, text) in files {
+            self.has_credentials = true;
+            self.plan_secret(dir.join(name), text);
         }
     }
 

@@ -3,25 +3,24 @@
 
 mod all_zones;
 mod columns;
+mod credentials;
+mod flags;
 mod folder;
 mod list;
+mod probes;
+mod provisional;
 mod receivers;
+pub(super) mod requests;
 mod row;
 pub(super) mod stored;
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use futures_util::StreamExt;
-use probity_prober::ProbeContext;
-use probity_prober::kinds::ContextConfig;
 use probity_prober::policy::AddressPolicy;
+use probity_proto::text::shell_word;
 use probity_resources::chat::Chat;
-use probity_resources::proposal::{
-    GUESSED_HTTPS, Options, Sample, Subject, propose, with_present_placement,
-};
 use serde::Serialize;
 
 use crate::api::Api;
@@ -30,31 +29,20 @@ use crate::local_up::{LocalFiles, LocalUp, possible_data_dirs};
 use crate::output::{invoked, print_err, print_result};
 use crate::settings::{Contexts, Settings};
 use crate::{Fail, Outcome};
-use folder::{Folder, Known};
+use flags::Flags;
+use folder::Folder;
+pub(super) use probes::Surroundings;
+use probes::{AddedProbe, Planner};
 pub(super) use receivers::AddedReceiver;
 use stored::Stored;
 
 /// The default of `--dir`, which `up` reads without `-f`.
 pub(super) const USUAL_DIR: &str = "monitoring";
-/// The targets of a list often share one server, which must not get a burst.
-const LOOKS_MAX: usize = 8;
+const USUAL_SECRETS_DIR: &str = "probity-data/secrets";
 /// `add` works without a server, so it does not wait long for one.
 const SERVER_TIMEOUT: Duration = Duration::from_secs(3);
-const PROGRESS_EVERY: usize = 50;
 /// More files than this are counted, and not named.
 const NAMED_MAX: usize = 5;
-
-/// Where the new files will run.
-pub(super) struct Surroundings<'a> {
-    pub(super) secrets_dir: &'a Path,
-    /// Further files and directories with resources.
-    pub(super) other_files: &'a [PathBuf],
-    pub(super) address_policy: AddressPolicy,
-    pub(super) is_one_host: bool,
-    /// The zone of this host, if it runs `up`.
-    pub(super) zone: Option<String>,
-    pub(super) stored: Vec<Stored>,
-}
 
 /// What the files have for the given targets and URLs.
 #[derive(Default, Serialize)]
@@ -66,31 +54,8 @@ pub(super) struct Added {
     /// The names of all further receivers that a route has.
     #[serde(skip)]
     other_receivers: Vec<String>,
-}
-
-#[derive(Serialize)]
-pub(super) struct AddedProbe {
-    pub(super) name: String,
-    pub(super) target: String,
-    /// Empty if only the server has the probe.
-    file: String,
-    created: bool,
-    /// Whether the target worked. Absent if it had a probe already.
-    pub(super) up: Option<bool>,
-    summary: String,
-    note: Option<String>,
-}
-
-impl AddedProbe {
-    fn existing(Known { name, file }: Known, subject: &Subject) -> AddedProbe {
-        let summary = if file.is_empty() {
-            format!("exists already, and stays as it is; `probity delete probe {name}` removes it")
-        } else {
-            format!("is in {file} already, which stays as it is")
-        };
-        let target = subject.url().to_owned();
-        AddedProbe { name, target, file, created: false, up: None, summary, note: None }
-    }
+    #[serde(skip)]
+    has_credentials: bool,
 }
 
 pub(super) async fn run(args: AddArgs, global: &Global) -> Outcome {
@@ -98,74 +63,101 @@ pub(super) async fn run(args: AddArgs, global: &Global) -> Outcome {
     if global.namespace.as_ref().is_some_and(|name| name != "default") {
         print_err!("warning: the files name no namespace: pass it to `probity apply`");
     }
-    let next = |added: &Added| match is_one_host {
-        true => next_step(&args, added),
-        false => format!("Next: {} apply -f {}", invoked(), args.new.dir.display()),
+    let flags = Flags::read(&args)?;
+    let dir = &args.new.dir;
+    let up = if is_one_host { LocalFiles::find() } else { None };
+    let next = || match is_one_host {
+        true => next_step(dir, up.as_ref()),
+        false => format!("Next: {} apply {}", invoked(), file_flag(dir)),
     };
     if args.all_zones {
-        return all_zones::run(&args.new.dir, next(&Added::default()), global.output.format());
+        return all_zones::run(dir, next(), global.output.format());
     }
+    let secrets_dir = args.secrets_dir.as_ref().or(up.as_ref().map(|up| &up.secrets_dir));
+    let secrets_dir = secrets_dir.map_or(Path::new(USUAL_SECRETS_DIR), |dir| dir.as_path());
     let surroundings = Surroundings {
-        secrets_dir: &args.secrets_dir,
+        secrets_dir,
         other_files: &[],
         address_policy: AddressPolicy::Anywhere,
         is_one_host,
-        zone: if is_one_host { LocalFiles::find().and_then(|up| up.zone) } else { None },
-        stored: find_stored(&args, global).await?,
+        zone: up.as_ref().and_then(|up| up.zone.clone()),
+        stored: find_stored(secrets_dir, global).await?,
+        flags: Some(flags),
     };
     let added = write_files(&args.new, &surroundings).await?;
+    let confirmed = hand_over(&added, dir, secrets_dir, up.as_ref()).await;
     print_result(global.output.format(), &serde_json::json!(added), || {
         let mut lines = added.lines();
-        lines.extend(added.receivers.iter().map(|one| format!("Alerts go to {}.", one.service)));
-        if added.receivers.iter().any(|one| !one.file.is_empty()) {
-            let copy =
-                if is_one_host { "" } else { ": copy it to the secretsDir of each coordinator" };
-            lines.push(format!("The URL is a secret in {}{copy}.", args.secrets_dir.display()));
+        lines.extend(added.secret_and_receiver_lines(&surroundings));
+        match &confirmed {
+            Ok(Some(line)) => lines.push(line.clone()),
+            Ok(None) if dir.exists() => lines.push(next()),
+            Ok(None) | Err(_) => {}
         }
-        for AddedReceiver { name, service, file, .. } in &added.earlier_receivers {
-            lines.push(format!("Alerts also go to {service}, by {file}."));
-            lines.push(format!("  To end that, delete the file, then route and receiver {name}."));
-        }
-        lines.extend(added.other_receivers_line());
-        if !args.new.dir.exists() {
-            return lines;
-        }
-        lines.push(next(&added));
         lines
     });
-    Ok(ExitCode::SUCCESS)
+    confirmed.map(|_| ExitCode::SUCCESS)
+}
+
+/// Asks `up` to run the added resources. Returns a line if a running `up` has confirmed that.
+async fn hand_over(
+    added: &Added,
+    dir: &Path,
+    secrets_dir: &Path,
+    up: Option<&LocalFiles>,
+) -> Result<Option<String>, Fail> {
+    let names = added.names_in_files();
+    let Some(up) = up else {
+        let all = possible_data_dirs().chain(secrets_dir.parent().map(Path::to_owned));
+        all.for_each(|data_dir| requests::leave(&data_dir, &names));
+        return Ok(None);
+    };
+    if names.is_empty() {
+        return Ok(None);
+    }
+    if !up.follows(dir) {
+        // The files of another --dir can be meant for another server.
+        let is_meant = dir == Path::new(USUAL_DIR);
+        return if is_meant { Err(Fail::no(next_step(dir, Some(up)))) } else { Ok(None) };
+    }
+    let has_secrets = added.has_credentials || !added.receivers.is_empty();
+    if has_secrets && up.secrets_dir.canonicalize().ok() != secrets_dir.canonicalize().ok() {
+        return Err(Fail::no(
+            "the running `up` cannot find the secret: repeat this without --secrets-dir",
+        ));
+    }
+    let Some(data_dir) = &up.data_dir else { return Ok(None) };
+    requests::send(data_dir, &names).await?;
+    let mut line = "The running `up` has applied the files.".to_owned();
+    if let Some(AddedReceiver { name, .. }) = added.receivers.first() {
+        line += &format!(" Next: {} receiver test {name}", invoked());
+    }
+    Ok(Some(line))
+}
+
+fn file_flag(path: &Path) -> String {
+    format!("-f {}", shell_word(&path.to_string_lossy()))
 }
 
 /// Says whether an `up` in this directory applies the files, or how to make it.
-fn next_step(args: &AddArgs, added: &Added) -> String {
-    let probity = invoked();
-    let dir = args.new.dir.display();
-    let Some(up) = LocalFiles::find() else {
-        let flag =
-            if args.new.dir == Path::new(USUAL_DIR) { String::new() } else { format!(" -f {dir}") };
-        return format!("Next: {probity} up{flag}");
-    };
-    if !up.follows(&args.new.dir) {
-        return format!("The running `up` does not read {dir}: restart it with -f {dir}");
-    }
-    match added.receivers.first() {
-        None => "The running `up` applies the files now.".to_owned(),
-        Some(_) if up.secrets_dir.canonicalize().ok() != args.secrets_dir.canonicalize().ok() => {
-            format!(
-                "The running `up` cannot find the secret: repeat this with --secrets-dir {}",
-                up.secrets_dir.display()
-            )
-        }
-        Some(AddedReceiver { name, .. }) => {
-            format!("The running `up` applies the files now. Next: {probity} receiver test {name}")
+fn next_step(dir: &Path, up: Option<&LocalFiles>) -> String {
+    match up {
+        None if dir == Path::new(USUAL_DIR) => format!("Next: {} up", invoked()),
+        None => format!("Next: {} up {}", invoked(), file_flag(dir)),
+        Some(up) if up.follows(dir) => "The running `up` applies the files now.".to_owned(),
+        Some(up) => {
+            // -f replaces the default folder, so the advice names all paths.
+            let paths = up.paths.iter().map(|path| path.as_path()).filter(|path| path.exists());
+            let flags = Vec::from_iter(paths.chain([dir]).map(file_flag)).join(" ");
+            format!("The running `up` does not read {}: restart it with {flags}", dir.display())
         }
     }
 }
 
 /// Takes the list of the `up` in this directory, or else asks the server.
-async fn find_stored(args: &AddArgs, global: &Global) -> Result<Vec<Stored>, Fail> {
+async fn find_stored(secrets_dir: &Path, global: &Global) -> Result<Vec<Stored>, Fail> {
     let names_server = Contexts::load()?.name_server(global);
-    let secrets_dir = LocalFiles::find().map_or(args.secrets_dir.clone(), |up| up.secrets_dir);
+    let secrets_dir = LocalFiles::find().map_or(secrets_dir.to_owned(), |up| up.secrets_dir);
     let data_dir = secrets_dir.parent().unwrap_or(&secrets_dir);
     if !names_server && let Some(all) = stored::read(data_dir) {
         return Ok(all);
@@ -203,120 +195,47 @@ pub(super) async fn write_files(new: &NewFiles, around: &Surroundings<'_>) -> Re
         let others = folder.routed.iter().filter(|name| named().all(|one| one.name != **name));
         added.other_receivers = others.cloned().collect();
     }
-    added.probes = add_probes(&mut folder, subjects, new, around).await;
+    added.probes = Planner { folder: &mut folder, new, around }.plan(subjects).await?;
+    added.has_credentials = folder.has_credentials;
     folder.write()?;
     Ok(added)
 }
 
-async fn add_probes(
-    folder: &mut Folder,
-    subjects: Vec<Subject>,
-    new: &NewFiles,
-    around: &Surroundings<'_>,
-) -> Vec<AddedProbe> {
-    let options = |name: &str| Options {
-        name: name.to_owned(),
-        slo: new.slo.clone(),
-        one_prober: around.is_one_host,
-        zone: around.zone.clone(),
-    };
-    let mut added = Vec::new();
-    let mut missing = Vec::new();
-    for mut subject in subjects {
-        let mut known = folder.probe_of(&subject);
-        if new.insecure {
-            subject.allow_any_certificate();
-            known = known.filter(|known| !is_plain(known, &subject, &options(&known.name)));
-        }
-        match known {
-            Some(known) => added.push(AddedProbe::existing(known, &subject)),
-            None => missing.push(subject),
-        }
-    }
-    let mut seen = BTreeSet::new();
-    for (subject, samples) in look_at(&missing, around.address_policy).await {
-        if !seen.insert(list::identity(&subject)) {
-            continue;
-        }
-        let plain = folder
-            .probe_of(&subject)
-            .filter(|known| is_plain(known, &subject, &options(&known.name)));
-        let plain = plain.or_else(|| wrong_guess(folder, &subject, &options));
-        let name = match &plain {
-            Some(known) => known.name.clone(),
-            None => subject.name(|name| folder.is_taken(name)),
-        };
-        let proposal = propose(&subject, &samples, &options(&name));
-        let Known { name, file } = match plain {
-            Some(known) => {
-                folder.plan_replacement(&known, proposal.yaml);
-                known
-            }
-            None => folder.plan(&name, proposal.yaml),
-        };
-        added.push(AddedProbe {
-            name,
-            target: subject.url().to_owned(),
-            file,
-            created: true,
-            up: Some(proposal.is_up),
-            summary: proposal.summary,
-            note: proposal.note,
-        });
-    }
-    added
-}
-
-/// The probe of a target for which `add` has guessed `https://` in vain, and which the user now
-/// gives with `http://`.
-fn wrong_guess(
-    folder: &Folder,
-    subject: &Subject,
-    options: &dyn Fn(&str) -> Options,
-) -> Option<Known> {
-    let guess = Subject::parse(subject.url().strip_prefix("http://")?).ok()?;
-    folder.probe_of(&guess).filter(|known| {
-        known.text().contains(GUESSED_HTTPS) && is_plain(known, &guess, &options(&known.name))
-    })
-}
-
-/// Whether a file is still the plain probe that `add` writes for a target that fails.
-fn is_plain(known: &Known, subject: &Subject, options: &Options) -> bool {
-    let resources = |text: &str| text.split_once("\napiVersion:").map(|(_, rest)| rest.to_owned());
-    let text = known.text();
-    let text = with_present_placement(&text).map_or(text, |(new, _)| new);
-    Subject::parse(subject.url()).is_ok_and(|mut verified| {
-        ["", subject.title()].into_iter().any(|title| {
-            verified.set_title(title);
-            resources(&text) == resources(&propose(&verified, &[], options).yaml)
-        })
-    })
-}
-
-async fn look_at(
-    subjects: &[Subject],
-    address_policy: AddressPolicy,
-) -> Vec<(Subject, Vec<Sample>)> {
-    match subjects {
-        [] => return Vec::new(),
-        [only] => print_err!("looking at {}", only.typed()),
-        all => print_err!("looking at {} targets", all.len()),
-    }
-    let context = &ProbeContext::new(ContextConfig { address_policy, ..ContextConfig::default() });
-    let look = |(i, subject)| async move { (i, probity_prober::look(context, subject).await) };
-    let looks = futures_util::stream::iter(subjects.iter().enumerate().map(look));
-    let mut looks = looks.buffer_unordered(LOOKS_MAX).enumerate();
-    let mut all = BTreeMap::new();
-    while let Some((done, (i, seen))) = looks.next().await {
-        all.insert(i, seen);
-        if (done + 1) % PROGRESS_EVERY == 0 {
-            print_err!("  {} of {}", done + 1, subjects.len());
-        }
-    }
-    all.into_values().collect()
-}
-
 impl Added {
+    /// The probes and receivers that `up` must apply.
+    pub(super) fn names_in_files(&self) -> Vec<String> {
+        let probes = self.probes.iter().map(|one| (&one.name, &one.file));
+        let all = probes.chain(self.receivers.iter().map(|one| (&one.name, &one.file)));
+        all.filter(|(_, file)| !file.is_empty()).map(|(name, _)| name.clone()).collect()
+    }
+
+    fn secret_and_receiver_lines(&self, around: &Surroundings<'_>) -> Vec<String> {
+        let dir = around.secrets_dir.display();
+        let mut lines = Vec::new();
+        if self.has_credentials {
+            lines.push(format!(
+                "The credentials are secrets in {dir}: probers on other hosts need a copy in their \
+                 secretsDir."
+            ));
+        }
+        lines.extend(self.receivers.iter().map(|one| format!("Alerts go to {}.", one.service)));
+        if self.receivers.iter().any(|one| !one.file.is_empty()) {
+            let copy = if around.is_one_host {
+                ""
+            } else {
+                ": copy it to the secretsDir of each coordinator"
+            };
+            lines.push(format!("The URL is a secret in {dir}{copy}."));
+        }
+        for AddedReceiver { name, service, file, .. } in &self.earlier_receivers {
+            lines.push(format!("Alerts also go to {service}, by {file}."));
+            let file = shell_word(file);
+            lines.push(format!("  To end that: {} delete -f {file}; rm {file}", invoked()));
+        }
+        lines.extend(self.other_receivers_line());
+        lines
+    }
+
     pub(super) fn other_receivers_line(&self) -> Option<String> {
         if self.other_receivers.is_empty() {
             return None;

@@ -24,7 +24,7 @@ pub(in crate::cmd) struct Stored {
     pub(super) name: String,
     pub(in crate::cmd) from_browser: bool,
     /// The targets of a probe.
-    pub(super) targets: Vec<String>,
+    pub(in crate::cmd) targets: Vec<String>,
     /// The name of the secret with the URL or the key of a receiver, and the receiver's format.
     pub(super) chat: Option<(String, String)>,
     /// The receivers of a route.

@@ -28,10 +28,12 @@ pub(super) async fn add(args: &mut UpArgs, config: &UpConfig) -> Result<Added, F
         other_files: &args.file,
         address_policy: config.coordinator.address_policy,
         stored,
+        flags: None,
         zone: own_zone(args, config),
         is_one_host: config.coordinator.other_members.is_empty(),
     };
     let added = add::write_files(&args.new, &surroundings).await?;
+    add::requests::leave(&config.data_dir, &added.names_in_files());
     print_lines(&[added.lines(), vec![String::new()]].concat());
     follow(&mut args.file, &args.new.dir);
     Ok(added)

@@ -8,6 +8,7 @@
 //! | has not changed | was changed or deleted | keeps that | overwrites it, and says so |
 //! | has changed | was changed too | overwrites it, and says so | the same |
 //!
+//! A resource that `add` requests is also applied if it was deleted, or has other targets.
 //! Earlier releases wrote no hashes, so at the first start the times decide.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,7 +24,7 @@ use probity_resources::{Parsed, current_form, owned_slo};
 use serde::{Deserialize, Serialize};
 
 use crate::Fail;
-use crate::cmd::ca;
+use crate::cmd::{add, ca};
 use crate::output::print_err;
 
 const FILE: &str = "applied-hashes.json";
@@ -60,6 +61,8 @@ struct Stored {
 pub(super) struct NewerChanges {
     path: PathBuf,
     written: AllWritten,
+    /// The names that `add` has requested.
+    pub(super) requested: BTreeSet<String>,
 }
 
 /// The resources with a change that did not come from the files.
@@ -77,9 +80,17 @@ fn hash(document: &str) -> String {
     probity_rpc::tls::hex(&probity_rpc::enrol::secret_hash(document)[..12])
 }
 
+fn targets(document: &str) -> Vec<String> {
+    add::stored::Stored::of(&serde_json::from_str(document).unwrap_or_default()).targets
+}
+
 impl NewerChanges {
     pub(super) fn new(data_dir: &Path) -> NewerChanges {
-        NewerChanges { path: data_dir.join(FILE), written: Arc::default() }
+        NewerChanges {
+            path: data_dir.join(FILE),
+            written: Arc::default(),
+            requested: BTreeSet::new(),
+        }
     }
 
     pub(super) fn set_files(&mut self, parsed: Parsed) {
@@ -139,7 +150,14 @@ impl NewerChanges {
             let is_older =
                 || changed_us.zip(modified_us(&written.file)).is_some_and(|(a, b)| a > b);
             if last == Some(&hash(&written.document)) || text.is_none() && is_older() {
-                found.with_same_file.push(written);
+                let is_wanted = self.requested.contains(&written.key.name)
+                    && stored
+                        .is_none_or(|old| targets(&old.document) != targets(&written.document));
+                if is_wanted {
+                    found.with_changed_file.push(written);
+                } else {
+                    found.with_same_file.push(written);
+                }
             } else if stored.map(|stored| hash(&stored.document)).as_ref() != last {
                 found.with_changed_file.push(written);
             }

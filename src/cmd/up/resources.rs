@@ -20,6 +20,7 @@ use super::screen::{CommandHints, ROWS_MAX};
 use super::taken_names;
 use crate::api::{Api, request_id};
 use crate::args::UpArgs;
+use crate::cmd::add::requests::Requests;
 use crate::cmd::{add, apply, files, parameters};
 use crate::local_up::LocalFiles;
 use crate::output::{print_err, print_out};
@@ -40,6 +41,7 @@ pub(super) struct Resources {
     pub(super) list: AppliedList,
     pub(super) parameters: BTreeMap<String, String>,
     newer: NewerChanges,
+    data_dir: PathBuf,
     /// Whether a change in the store outlasts a file that has not changed.
     keeps_newer: bool,
     /// The coordinator, once it runs.
@@ -56,6 +58,7 @@ pub(super) struct Resources {
 pub(super) struct Reading {
     pub(super) files: Result<Vec<SourceFile>, Fail>,
     hash: u64,
+    requests: Requests,
     empty_path: Option<PathBuf>,
     /// The files and directories whose change can alter the reading.
     places: BTreeSet<PathBuf>,
@@ -82,6 +85,7 @@ impl Resources {
             list,
             parameters: parameters::read(&args.set)?,
             newer: NewerChanges::new(data_dir),
+            data_dir: data_dir.to_owned(),
             keeps_newer: args.only_adds,
             node: None,
             handled: None,
@@ -104,7 +108,11 @@ impl Resources {
     ) -> Option<std::fs::File> {
         let paths = self.paths.iter().flat_map(std::path::absolute).collect();
         let secrets_dir = std::path::absolute(config.coordinator.secrets_dir.as_ref()?).ok()?;
-        LocalFiles { paths, secrets_dir, zone }.announce(&config.data_dir).ok()
+        let data_dir = std::path::absolute(&self.data_dir).ok();
+        let parameters = self.parameters.clone();
+        LocalFiles { paths, secrets_dir, zone, data_dir, parameters }
+            .announce(&config.data_dir)
+            .ok()
     }
 
     fn present_paths(&self) -> impl Iterator<Item = &PathBuf> {
@@ -112,6 +120,8 @@ impl Resources {
     }
 
     pub(super) fn read(&self) -> Reading {
+        // `add` writes its files first, so this reading has the files of these requests.
+        let requests = Requests::read(&self.data_dir);
         let mut places = self.paths.iter().flat_map(std::path::absolute).collect();
         let mut empty_path = None;
         let files = self.present_paths().try_fold(self.fixed.clone(), |mut all, path| {
@@ -133,7 +143,7 @@ impl Resources {
             Ok(files) => files.iter().for_each(|file| (&file.name, &file.text).hash(&mut hasher)),
             Err(fail) => fail.message.hash(&mut hasher),
         }
-        Reading { files, hash: hasher.finish(), empty_path, places }
+        Reading { files, hash: hasher.finish(), requests, empty_path, places }
     }
 
     /// Applies the files. If they are refused, all problems are printed.
@@ -150,6 +160,8 @@ impl Resources {
             print_err!("warning: {warning}");
         }
         self.is_partial = !held_back.is_empty();
+        let requests = std::mem::take(&mut read.requests);
+        self.newer.requested = requests.names();
         let sent = self.send(api, read).await;
         let problem = match &sent {
             Ok(reply) => {
@@ -157,6 +169,11 @@ impl Resources {
             }
             Err(fail) => Some(fail.message.clone()),
         };
+        if let Some(problem) = &problem {
+            requests.reject(problem);
+        } else if let Ok(reply) = &sent {
+            requests.confirm(reply);
+        }
         if let Some(node) = &self.node {
             node.warnings().set(WarningKind::FilesRefused, "", problem.or(held_back.pop()));
         }
@@ -285,6 +302,7 @@ impl Resources {
             tokio::select! {
                 Ok(()) = change => {}
                 Some(()) = shared => {}
+                () = Requests::wait_for_new(&self.data_dir) => {}
                 () = reload.notified() => self.handled = None,
                 () = tokio::time::sleep(READ_EVERY) => {}
             }
@@ -297,7 +315,7 @@ impl Resources {
         if read.hash != hash {
             return false;
         }
-        if self.handled != Some(hash) {
+        if self.handled != Some(hash) || read.requests.has_new() {
             match self.apply(api, read).await {
                 Ok(reply) => {
                     print_changes(&reply);

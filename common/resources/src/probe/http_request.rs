@@ -53,7 +53,27 @@ fields! {
     rules [Rule::at_most_one("request bodies", BODIES)]
 }
 
-pub(super) fn request(f: RequestFields, _: &mut Mistakes) -> HttpStep {
+/// Warns of a request that is good whether its credentials work or not.
+fn warn_of_accepted_denial(f: &RequestFields, mistakes: &mut Mistakes) {
+    let is_credential = |header: &Header| {
+        header.name.eq_ignore_ascii_case("authorization")
+            || header.value.contains(secret_refs::START)
+    };
+    let accepts = |status: &u32| {
+        f.expect.iter().flat_map(|e| &e.status).any(|r| (r.from..=r.to).contains(status))
+    };
+    if (f.auth.is_some() || f.headers.iter().any(is_credential))
+        && accepts(&200)
+        && let Some(status) = [401, 403].into_iter().find(accepts)
+    {
+        let (path, place) = f.here.at().locate("expect.status");
+        let message = format!("{status} counts as good, so rejected credentials do not alert");
+        mistakes.warn(&path, place, &message, "remove that status");
+    }
+}
+
+pub(super) fn request(f: RequestFields, mistakes: &mut Mistakes) -> HttpStep {
+    warn_of_accepted_denial(&f, mistakes);
     let usual_method = if BODIES.iter().any(|key| f.here.has(key)) { "POST" } else { "GET" };
     HttpStep {
         url: f.url,

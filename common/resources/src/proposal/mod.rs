@@ -6,6 +6,7 @@
 
 pub(crate) mod content;
 mod editing;
+mod fields;
 mod places;
 mod slo_policy;
 mod subject;
@@ -13,7 +14,7 @@ mod subject;
 use probity_proto::certificates::margin_s;
 use probity_proto::probe_kind::ProbeKind;
 use probity_proto::text::{printable, shorten};
-use probity_proto::units::format_duration;
+use probity_proto::units::{format_duration, parse_duration};
 use serde::{Deserialize, Serialize};
 
 pub use crate::owned_slo::slo_percent;
@@ -21,10 +22,11 @@ pub use content::{
     Content, is_only_script, is_title_pattern, page_texts, page_title, pattern_words,
 };
 pub use editing::{FIRST_LINE, names_in, slo_policy_yaml};
+use fields::quoted;
 pub use places::{Vantage, with_present_placement};
 pub use slo_policy::{PROBERS_USUAL, for_zones as slo_policy_for_zones};
-pub use subject::Subject;
-use subject::{Trust, quoted};
+use subject::Trust;
+pub use subject::{InvalidFields, Subject};
 
 /// Fewer good runs do not show what stays the same.
 const GOOD_RUNS_MIN: usize = 3;
@@ -34,11 +36,15 @@ const SLOW_US_MIN: u64 = 1_500_000;
 const SLOW_US_MAX: u64 = 25_000_000;
 /// With a higher limit for slow answers, the default timeout is too near.
 const SLOW_US_USUAL: u64 = 5_000_000;
+const SLOW_WINDOW_US: u64 = 600_000_000;
 /// A body may grow by this factor.
 const GROWTH: u64 = 10;
 const NOTE_CHARS_MAX: usize = 200;
 /// The note in the file of a target that was typed without a scheme, and failed over HTTPS.
 pub const GUESSED_HTTPS: &str = "If it has only plain HTTP, write http:// before it.";
+const MYSQL_BLOCKS: &str = "MySQL and MariaDB block a host after 100 connections without a login, \
+    also for its other clients. Set max_connect_errors=4294967295 on the server, or probe a health \
+    URL that uses the database.";
 const WILL_PAGE: &str = "fails now, so it will page about a minute after it starts";
 
 /// What one run has found.
@@ -143,13 +149,16 @@ pub fn propose(subject: &Subject, samples: &[Sample], options: &Options) -> Prop
         draft.describe_runs(subject, samples, &good);
         draft.name_gaps(subject, &good);
     }
+    if subject.is_mysql() {
+        draft.notes.push(MYSQL_BLOCKS.to_owned());
+    }
     draft.add(format!("target: {}", quoted(subject.url())));
-    if !is_domain {
+    if !is_domain && subject.fields["interval"].is_null() {
         draft.add(format!("interval: {}", crate::DEFAULT_INTERVAL));
     }
     let (placement, probers) = options.placement(subject, &good);
     draft.lines.extend(placement);
-    draft.lines.extend(subject.kind_lines());
+    draft.lines.extend(subject.spec_lines());
     if let Some(record_type) = &subject.record_type {
         draft.summary.push(format!("must have a record of type {record_type}"));
     }
@@ -180,7 +189,7 @@ pub fn propose(subject: &Subject, samples: &[Sample], options: &Options) -> Prop
         yaml += &slo_policy::yaml(&options.name, probers);
     }
     let note = Some(draft.notes.join(" ")).filter(|note| !note.is_empty());
-    let is_up = good.iter().any(|sample| !sample.is_sick());
+    let is_up = good.iter().any(|sample| subject.has_own_expectations() || !sample.is_sick());
     Proposal { yaml, summary: draft.summary.join("; "), note, is_up }
 }
 
@@ -205,8 +214,8 @@ impl Draft {
                 .push(format!("It failed when it was added, so this is a plain probe: {failure}."));
             if samples.iter().any(|sample| sample.is_untrusted) {
                 self.notes.push(
-                    "For a self-signed device, accept any certificate (add -k), or trust its \
-                     own with tls.ca."
+                    "For a private CA or a self-signed device, repeat `probity add` with --cacert \
+                     FILE, or with -k to accept any certificate."
                         .to_owned(),
                 );
             } else if !subject.has_scheme() && subject.parts.kind == ProbeKind::Http {
@@ -215,6 +224,7 @@ impl Draft {
             return;
         };
         let answer = match subject.parts.kind {
+            _ if subject.check().invert => "fails as expected".to_owned(),
             ProbeKind::Http => usual.status.to_string(),
             ProbeKind::Tcp if subject.parts.scheme != "tcp" => "answers".to_owned(),
             ProbeKind::Tcp | ProbeKind::Tls | ProbeKind::Websocket => "connects".to_owned(),
@@ -230,7 +240,7 @@ impl Draft {
     /// Says what the probe will not see.
     fn name_gaps(&mut self, subject: &Subject, good: &[&Sample]) {
         let Some(last) = good.last() else { return };
-        if good.iter().all(|sample| sample.is_sick()) {
+        if !subject.has_own_expectations() && good.iter().all(|sample| sample.is_sick()) {
             self.summary.push(WILL_PAGE.to_owned());
         }
         if subject.trust == Trust::Any {
@@ -271,14 +281,21 @@ impl Draft {
 
     fn add_http(&mut self, subject: &Subject, good: &[&Sample]) {
         if subject.has_key_in_query() {
-            self.notes
-                .push("The URL seems to hold a key: write $(secrets.NAME) for it.".to_owned());
+            self.notes.push(
+                "The URL seems to hold a key: move it to the file NAME in the secrets directory, \
+                 and write $(secrets.NAME) in its place."
+                    .to_owned(),
+            );
+        }
+        if subject.has_own_expectations() {
+            return;
         }
         if let Some(Sample { status, .. }) = good.iter().find(|sample| sample.status >= 400) {
             self.add(format!("  expect: {{status: [2xx, {status}]}}"));
             self.notes.push(format!(
-                "Access was denied, so {status} counts as good. To test the page itself, \
-                 set http.auth."
+                "Access was denied, so {status} counts as good. To test the page itself, repeat \
+                 `probity add` with -u USER:PASSWORD or -H 'Authorization: Bearer TOKEN'. In an \
+                 editor, set http.auth and remove {status} from http.expect.status."
             ));
             return;
         }
@@ -308,26 +325,36 @@ impl Draft {
         self.summary.push(words);
     }
 
-    fn add_alerts(&mut self, subject: &Subject, good: &[&Sample]) {
-        let slowest_us = good.iter().map(|sample| sample.duration_us).max();
-        let slow_us = slowest_us
-            .filter(|_| matches!(subject.parts.kind, ProbeKind::Http | ProbeKind::Grpc))
-            .map(|us| {
-                us.saturating_mul(SLOW_FACTOR)
-                    .clamp(SLOW_US_MIN, SLOW_US_MAX)
-                    .next_multiple_of(500_000)
-            });
-        if slow_us.is_some_and(|us| us > SLOW_US_USUAL) {
-            self.add(format!("timeout: {}", crate::DEFAULT_INTERVAL));
+    /// Returns the line of the alert for slow responses, unless they would time out first. Raises
+    /// the default timeout for a slow target.
+    fn plan_slow_alert(&mut self, subject: &Subject, good: &[&Sample]) -> Option<String> {
+        if subject.check().invert || !matches!(subject.kind(), ProbeKind::Http | ProbeKind::Grpc) {
+            return None;
         }
+        let slowest_us = good.iter().map(|sample| sample.duration_us).max()?;
+        let slow_us = slowest_us.saturating_mul(SLOW_FACTOR).clamp(SLOW_US_MIN, SLOW_US_MAX);
+        let slow_us = slow_us.next_multiple_of(500_000);
+        let usual_us = parse_duration(crate::DEFAULT_INTERVAL).ok()?;
+        let interval = subject.fields["interval"].as_str();
+        let interval_us = interval.and_then(|text| parse_duration(text).ok()).unwrap_or(usual_us);
+        let mut timeout_us = subject.check().timeout_us;
+        if slow_us > SLOW_US_USUAL && subject.fields["timeout"].is_null() {
+            timeout_us = usual_us.min(interval_us);
+            self.add(format!("timeout: {}", format_duration(timeout_us)));
+        }
+        if slow_us >= timeout_us {
+            return None;
+        }
+        let limit = format_duration(slow_us);
+        let window = format_duration(SLOW_WINDOW_US.max(2 * interval_us));
+        Some(format!("  - {{slowerThan: {limit}, percentile: 50, for: {window}, severity: page}}"))
+    }
+
+    fn add_alerts(&mut self, subject: &Subject, good: &[&Sample]) {
+        let slow_alert = self.plan_slow_alert(subject, good);
         self.add("alerts:");
         self.add("  - downFor: 1m");
-        if let Some(us) = slow_us {
-            self.add(format!(
-                "  - {{slowerThan: {}, percentile: 50, for: 10m, severity: page}}",
-                format_duration(us)
-            ));
-        }
+        self.lines.extend(slow_alert.clone());
         // A `tls` probe is down by then, and a plain URL has a certificate only after a redirect.
         let lifetime_s = match subject.parts.scheme {
             "tls" | "http" => None,
@@ -338,14 +365,15 @@ impl Draft {
             let margin = format_duration(margin_s / unit_s * unit_s * 1_000_000);
             self.add(format!("  - certificateExpiresWithin: {margin}"));
         }
-        let when =
-            match (slow_us.is_some(), lifetime_s.is_some() || subject.parts.kind == ProbeKind::Tls)
-            {
-                (true, true) => "down, slow, or the certificate ends soon",
-                (true, false) => "down or slow",
-                (false, true) => "down, or the certificate ends soon",
-                (false, false) => "down",
-            };
+        let when = match (
+            slow_alert.is_some(),
+            lifetime_s.is_some() || subject.parts.kind == ProbeKind::Tls,
+        ) {
+            (true, true) => "down, slow, or the certificate ends soon",
+            (true, false) => "down or slow",
+            (false, true) => "down, or the certificate ends soon",
+            (false, false) => "down",
+        };
         self.summary.push(format!("alerts when {when}"));
     }
 }

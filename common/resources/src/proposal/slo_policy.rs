@@ -6,7 +6,7 @@
 //!
 //! Each file has a policy of its own, so that a user can copy or delete any file alone.
 
-use super::subject::quoted;
+use super::fields::quoted;
 use crate::owned_slo;
 
 /// A restart of 45 s fails at most two runs of a prober, so four restarts in an hour do not alert.

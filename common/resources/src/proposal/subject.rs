@@ -9,10 +9,12 @@ use probity_proto::text::is_active;
 use probity_proto::v1::CheckSpec;
 use probity_proto::v1::check_kind::Kind;
 use probity_proto::v1::resource::Spec;
+use serde_json::Value;
 
+use super::fields::{entries, quoted};
 use crate::owned_slo::PROBE_NAME_BYTES_MAX;
 use crate::target_url::{self, TargetUrl};
-use crate::{SourceFile, parse};
+use crate::{Problem, SourceFile, parse};
 
 /// Limit for the length of a target. Many servers refuse longer URLs.
 const BYTES_MAX: usize = 2_048;
@@ -58,6 +60,11 @@ pub(super) enum Trust {
     Any,
 }
 
+/// Why the chosen fields do not make a valid probe.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct InvalidFields(String);
+
 /// A valid target.
 #[derive(Debug, Clone)]
 pub struct Subject {
@@ -70,6 +77,8 @@ pub struct Subject {
     pub(super) record_type: Option<String>,
     /// The name that a list gives the target.
     pub(super) title: String,
+    /// The fields of the `spec` that the user has chosen, or null.
+    pub(super) fields: Value,
 }
 
 impl Subject {
@@ -94,8 +103,10 @@ impl Subject {
         }
         let url = format!("{scheme}://{rest}");
         let parts = TargetUrl::parse(&url)?;
-        let mut parsed =
-            parse(&[plain_file(&url, &kind_lines(parts.kind, Trust::Verified, None))], "default");
+        let mut parsed = parse(
+            &[plain_file(&url, &kind_lines(parts.kind, Trust::Verified, None, &Value::Null))],
+            "default",
+        );
         parsed.problems.extend(parsed.resources.iter().flat_map(|probe| probe.unusable_targets()));
         match parsed.problems.first() {
             Some(problem) if problem.hint.is_empty() => return Err(problem.message.clone()),
@@ -126,11 +137,12 @@ impl Subject {
             check,
             trust: Trust::Verified,
             title: String::new(),
+            fields: Value::Null,
         };
         if subject.record_type.is_none() {
             return Ok(subject);
         }
-        subject.with_new_check().ok_or_else(|| format!("invalid target {typed:?}"))
+        subject.with_new_check().map_err(|_| format!("invalid target {typed:?}"))
     }
 
     /// The target as the user wrote it.
@@ -160,18 +172,65 @@ impl Subject {
         if self.trust != Trust::AnyIfNeeded {
             return None;
         }
-        Subject { trust: Trust::Any, ..self.clone() }.with_new_check()
+        Subject { trust: Trust::Any, ..self.clone() }.with_new_check().ok()
     }
 
-    pub(super) fn kind_lines(&self) -> Vec<String> {
-        kind_lines(self.parts.kind, self.trust, self.record_type.as_deref())
+    /// The same target with these fields of a probe's `spec`.
+    pub fn with_fields(&self, fields: Value) -> Result<Subject, InvalidFields> {
+        Subject { fields, ..self.clone() }.with_new_check()
     }
 
-    fn with_new_check(self) -> Option<Subject> {
-        let mut parsed = parse(&[plain_file(&self.url, &self.kind_lines())], "default");
-        let Spec::Probe(probe) = parsed.resources.pop()?.resource.spec? else { return None };
-        let check = lower::check_spec(&probe, probe.targets.first()?).ok()?;
-        Some(Subject { check, ..self })
+    /// The chosen fields, and last the block of the kind.
+    pub(super) fn spec_lines(&self) -> Vec<String> {
+        let kind = self.parts.kind;
+        let mut common = self.fields.clone();
+        let own = common.as_object_mut().and_then(|all| all.remove(kind.key())).unwrap_or_default();
+        [entries(&common), kind_lines(kind, self.trust, self.record_type.as_deref(), &own)].concat()
+    }
+
+    fn with_new_check(self) -> Result<Subject, InvalidFields> {
+        let mut parsed = parse(&[plain_file(&self.url, &self.spec_lines())], "default");
+        if let Some(Problem { path, message, hint, .. }) = parsed.problems.first() {
+            let hint = if hint.is_empty() { String::new() } else { format!(" ({hint})") };
+            return Err(InvalidFields(format!("{path}: {message}{hint}")));
+        }
+        let Some(Spec::Probe(probe)) = parsed.resources.pop().and_then(|p| p.resource.spec) else {
+            return Err(InvalidFields("expected the fields of a probe".to_owned()));
+        };
+        let check = lower::check_spec(&probe, &probe.targets[0]);
+        Ok(Subject { check: check.map_err(|error| InvalidFields(error.to_string()))?, ..self })
+    }
+
+    fn has_own_request(&self) -> bool {
+        !self.fields[self.parts.kind.key()].is_null()
+    }
+
+    /// Whether the user has said which response is good.
+    pub(super) fn has_own_expectations(&self) -> bool {
+        self.check.invert || !self.fields["http"]["expect"].is_null()
+    }
+
+    /// Whether 401 and 403 show that the target is up. They do not if it may have got credentials.
+    pub fn accepts_denial(&self) -> bool {
+        let http = &self.fields["http"];
+        let sent = ["auth", "headers", "body", "bodyFile", "form", "json"];
+        sent.into_iter().all(|key| http[key].is_null())
+            && http["tls"]["clientCertificate"].is_null()
+            && !self.has_own_expectations()
+    }
+
+    /// Whether the probe connects to the port of MySQL, and leaves without a login.
+    pub(super) fn is_mysql(&self) -> bool {
+        self.parts.scheme == "tcp" && self.place().1 == "3306" && !self.check.invert
+    }
+
+    /// Whether one sample must do. A registry limits its clients, some servers ban a client that
+    /// keeps leaving, and a POST may change its target.
+    pub fn allows_only_one_sample(&self) -> bool {
+        let kind = self.check.kind.as_ref().and_then(|kind| kind.kind.as_ref());
+        ["domain", "ssh", "smtp"].contains(&self.parts.scheme)
+            || self.is_mysql()
+            || self.has_own_request() && kind.is_some_and(|kind| !kind.is_safe_to_repeat())
     }
 
     /// What a target with a port and without a scheme may also mean.
@@ -179,14 +238,17 @@ impl Subject {
         let may_be_web =
             |port: u16| matches!(port, 80 | 81 | 443 | 1024..) && !OTHER_PORTS.contains(&port);
         let schemes: &[&str] = match self.place().1.parse() {
-            _ if self.has_scheme() => &[],
+            _ if self.has_scheme() || self.check.invert => &[],
+            // Credentials must not go over plain HTTP on a guess.
+            _ if self.has_own_request() => &[],
             Ok(_) if self.parts.kind == ProbeKind::Http => &["http"],
             Ok(port) if may_be_web(port) => &["https", "http"],
             Ok(_) | Err(_) => &[],
         };
         let read = |scheme| {
             let other = Subject::parse(&format!("{scheme}://{}", self.typed)).ok()?;
-            Some(Subject { title: self.title.clone(), trust: self.trust, ..other })
+            let other = Subject { title: self.title.clone(), trust: self.trust, ..other };
+            other.with_fields(self.fields.clone()).ok()
         };
         schemes.iter().filter_map(read).collect()
     }
@@ -260,17 +322,22 @@ pub(super) fn place_of(address: &str) -> (&str, &str, &str) {
     (host.trim_matches(['[', ']']).trim_start_matches("www."), port, path)
 }
 
-/// The options that a probe needs to reach its target.
-fn kind_lines(kind: ProbeKind, trust: Trust, record_type: Option<&str>) -> Vec<String> {
-    let mut lines = Vec::new();
-    if kind == ProbeKind::Http {
-        lines.push(format!("  followRedirects: {REDIRECTS}"));
+/// The options that a probe needs to reach its target, with those that the user has `chosen`.
+fn kind_lines(
+    kind: ProbeKind,
+    trust: Trust,
+    record_type: Option<&str>,
+    chosen: &Value,
+) -> Vec<String> {
+    let mut options = chosen.clone();
+    if kind == ProbeKind::Http && options["followRedirects"].is_null() {
+        options["followRedirects"] = REDIRECTS.into();
     }
     if trust == Trust::Any {
-        let line =
-            if kind == ProbeKind::Tls { "skipVerify: true" } else { "tls: {skipVerify: true}" };
-        lines.push(format!("  {line}"));
+        let tls = if kind == ProbeKind::Tls { &mut options } else { &mut options["tls"] };
+        tls["skipVerify"] = true.into();
     }
+    let mut lines = Vec::from_iter(entries(&options).iter().map(|line| format!("  {line}")));
     if let Some(record_type) = record_type {
         // A server answers NOERROR without a record if the name has records of other types.
         lines.push(format!(
@@ -310,19 +377,4 @@ fn slug(parts: &[&str]) -> String {
     let mut name = words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join("-");
     name.truncate(NAME_BYTES_MAX);
     name.trim_end_matches('-').to_owned()
-}
-
-/// A text as a YAML value that means just this text.
-pub(super) fn quoted(text: &str) -> String {
-    let mut yaml = String::from('"');
-    for c in text.chars() {
-        match c {
-            '"' | '\\' => yaml.extend(['\\', c]),
-            _ if is_active(c) || matches!(c, '\u{fffe}' | '\u{ffff}') => {
-                yaml += &format!("\\U{:08x}", u32::from(c));
-            }
-            _ => yaml.push(c),
-        }
-    }
-    yaml + "\""
 }

@@ -1,0 +1,101 @@
+//! Moves the credentials in the flags of `add` into secrets, so that a user can commit the files.
+//!
+//! Each secret gets an `.allow` file for its host. An existing secret is never overwritten, because
+//! another resource may use it.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use probity_proto::secret_refs;
+use serde_json::{Value, json};
+
+/// A header or a field holds a credential if its name contains one of these.
+const WORDS: [&str; 11] = [
+    "auth",
+    "cookie",
+    "credential",
+    "jwt",
+    "key",
+    "pass",
+    "pwd",
+    "secret",
+    "session",
+    "signature",
+    "token",
+];
+
+/// The secrets of one probe.
+pub(super) struct Credentials<'a> {
+    dir: &'a Path,
+    probe: &'a str,
+    target: &'a str,
+    /// The text of each secret and of its `.allow` file, by the name of the file.
+    pub(super) files: BTreeMap<String, String>,
+}
+
+/// Whether a value must become a secret. It may also name an existing one.
+pub(super) fn is_credential(name: &str, value: &str) -> bool {
+    let name = name.to_ascii_lowercase();
+    WORDS.iter().any(|word| name.contains(word))
+        && !value.is_empty()
+        && !value.contains(secret_refs::START)
+}
+
+impl<'a> Credentials<'a> {
+    pub(super) fn new(dir: &'a Path, probe: &'a str, target: &'a str) -> Self {
+        Credentials { dir, probe, target, files: BTreeMap::new() }
+    }
+
+    /// Plans a secret for the host of `url`, and returns its name.
+    pub(super) fn store_for(&mut self, url: &str, purpose: &str, value: &str) -> String {
+        let url = url::Url::parse(url).ok();
+        let host = url.as_ref().and_then(url::Url::host_str).unwrap_or_default();
+        let allow = format!("hosts: [{}]\n", json!(host));
+        let purpose = purpose.to_lowercase().replace(|c: char| !c.is_ascii_alphanumeric(), "-");
+        let base = format!("{}-{purpose}", self.probe);
+        let numbered = (2..u32::MAX).map(|number| format!("{base}-{number}"));
+        let name = std::iter::once(base.clone())
+            .chain(numbered)
+            .find(|name| self.can_use(name, value, &allow))
+            .unwrap_or_default();
+        self.files.insert(format!("{name}.allow"), allow);
+        self.files.insert(name.clone(), value.to_owned());
+        name
+    }
+
+    /// Whether the name is free, or an earlier command has stored the same secret under it.
+    fn can_use(&self, name: &str, value: &str, allow: &str) -> bool {
+        let files = [(self.dir.join(name), value), (self.dir.join(format!("{name}.allow")), allow)];
+        let is_free = files.iter().all(|(path, _)| path.symlink_metadata().is_err());
+        let is_same = files
+            .iter()
+            .all(|(path, text)| std::fs::read_to_string(path).is_ok_and(|old| old == *text));
+        !self.files.contains_key(name) && (is_free || is_same)
+    }
+
+    /// Plans a secret for the target, and returns `{secretRef: NAME}`.
+    pub(super) fn store(&mut self, purpose: &str, value: &str) -> Value {
+        json!({"secretRef": self.store_for(self.target, purpose, value)})
+    }
+
+    /// Replaces each credential in the value of the field `name`, at any depth.
+    pub(super) fn protect(&mut self, name: &str, value: &mut Value) {
+        match value {
+            Value::String(text) if name != "secretRef" && is_credential(name, text) => {
+                *value = self.store(name, text);
+            }
+            Value::Array(items) => items.iter_mut().for_each(|item| self.protect(name, item)),
+            Value::Object(all) => all.iter_mut().for_each(|(key, item)| self.protect(key, item)),
+            Value::String(_) | Value::Null | Value::Bool(_) | Value::Number(_) => {}
+        }
+    }
+
+    /// Returns the text of `send`. Its last line break stays outside, because a secret loses that.
+    pub(super) fn protect_dialogue(&mut self, text: &str) -> String {
+        if !is_credential(text, text) {
+            return text.to_owned();
+        }
+        let (secret, end) = text.split_at(text.trim_end().len());
+        secret_refs::reference(&self.store_for(self.target, "send", secret)) + end
+    }
+}
