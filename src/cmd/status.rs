@@ -37,6 +37,10 @@ fn lines(Answer { as_of, body: status }: &Answer<Status>) -> Vec<Line> {
     if status.degraded.is_empty() && status.checks.unknown > 0 {
         lines
             .push(format!("not degraded, but some checks have no verdict, as of {age} ago").into());
+    } else if status.degraded.is_empty() && status.unnotified_probes.is_some() {
+        lines.push(
+            format!("not degraded, but some outages would not alert, as of {age} ago").into(),
+        );
     } else if status.degraded.is_empty() {
         lines.push(format!("all well, as of {age} ago").into());
     } else {
@@ -81,7 +85,8 @@ fn summary(status: &Status) -> Vec<Line> {
     for gap in status.zone_gaps.iter().filter(|gap| !gap.counts) {
         lines.push(format!("note      {}", gap.message).into());
     }
-    lines.extend(status.unconfirmed_receivers.iter().map(|l| format!("warning   {l}").into()));
+    let warnings = status.unnotified_probes.iter().chain(&status.unconfirmed_receivers);
+    lines.extend(warnings.map(|l| format!("warning   {l}").into()));
     let differing = status.differing_settings.iter().chain(&status.differing_files);
     lines.extend(differing.map(|line| format!("note      {line}").into()));
     for name in &status.game_days.running {

@@ -1,13 +1,13 @@
 //! `/api/v1/status`: an overview of the cluster, with a list of the problems that a person should
 //! look at.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use probity_api::{self as wire, Problem};
 use probity_coordinator_node::Live;
 use probity_core::alerting::holds::{self, Mute};
 use probity_core::alerting::{AlertSource, HasSource};
-use probity_core::{Key, State, gameday, invited, number_key};
+use probity_core::{Key, State, gameday, invited, number_key, resource_key};
 use probity_proto::v1::*;
 
 use crate::alerts::AlertSum;
@@ -271,7 +271,10 @@ pub(crate) fn head(state: &State, live: &Live<'_>, scope: &Scope) -> Head {
         muted: mutes.map(to_mute).collect(),
         span_exports: span_exports::of_members(state, live),
         differing_settings: differing_settings(state),
-        differing_files: files.map(|(_, line)| line).collect(),
+        differing_files: files
+            .map(|(_, line)| line)
+            .chain(without_files(state, live, scope))
+            .collect(),
         ..wire::Status::default()
     };
     let mut members = of_members(state, live);
@@ -279,6 +282,36 @@ pub(crate) fn head(state: &State, live: &Live<'_>, scope: &Scope) -> Head {
         members.add(overdue.describe(&member_name(state, live.status.identity.id), live.now_us));
     }
     Head { status, members }
+}
+
+/// One sentence for each namespace with stored resources that have left the files of `up`.
+fn without_files(state: &State, live: &Live<'_>, scope: &Scope) -> Vec<String> {
+    let mut gone = Vec::from_iter(live.own_resources.gone());
+    // A shortened command must not delete a resource before those that refer to it.
+    gone.sort_by_key(|[kind, ..]| match kind.as_str() {
+        "Route" | "SLO" | "Scenario" | "StatusPage" => 0,
+        "Probe" => 1,
+        _ => 2,
+    });
+    let mut groups: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for [kind, namespace, name] in gone {
+        let stored = state.resources.get(&resource_key(&kind, &namespace, &name));
+        if scope.may_read(&namespace) && stored.is_some_and(|one| !one.from_browser) {
+            groups.entry(namespace).or_default().push(format!("{}/{name}", kind.to_lowercase()));
+        }
+    }
+    let line = |(namespace, names): (String, Vec<String>)| {
+        let first = names[..names.len().min(TOLD)].join(" ");
+        let mut line = format!(
+            "no longer in the files, but active until you run `probity delete {first} -n \
+             {namespace}`"
+        );
+        if names.len() > TOLD {
+            line += &format!(" (and {} more)", names.len() - TOLD);
+        }
+        line
+    };
+    groups.into_iter().take(TOLD).map(line).collect()
 }
 
 fn to_mute(mute: Mute) -> wire::Mute {
@@ -347,6 +380,7 @@ pub(crate) fn combine(head: Head, overview: Overview, seen: Seen, survey: Survey
         unconfirmed_receivers: o.unconfirmed.into_iter().take(TOLD).collect(),
         span_exports: [status.span_exports, o.span_exports].concat(),
         zone_gaps: survey.zone_gaps.into_iter().take(TOLD).collect(),
+        unnotified_probes: survey.unnotified,
         degraded: found.0.iter().map(|problem| problem.message.clone()).collect(),
         problems: found.0,
         ..status

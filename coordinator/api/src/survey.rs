@@ -10,6 +10,7 @@ use probity_coordinator_node::{Live, ProposeError};
 use probity_core::State;
 use probity_core::account::AccountView;
 use probity_core::admission::Change;
+use probity_core::alerting::Unnotified;
 use probity_core::alerting::incidents::dependencies;
 use probity_core::alerting::reach::{self, Answers};
 use probity_proto::ResourceKind;
@@ -25,6 +26,8 @@ pub struct Survey {
     /// Warnings about how alerts are routed to receivers. Examples are a `Route` resource that
     /// matches no alert, and an alert that reaches no receiver.
     pub(crate) routing: Vec<Problem>,
+    /// The warning about the probes that have no alert for an outage.
+    pub(crate) unnotified: Option<String>,
     /// The zones that checks lack.
     pub(crate) zone_gaps: Vec<ZoneGap>,
     /// The sum of the runs.
@@ -36,14 +39,15 @@ struct Routing {
     answers: Answers,
     silent: FirstLines,
     dead: FirstLines,
+    unnotified: Unnotified,
 }
 
 /// Finds alerts that would reach no receiver, and `Route` resources that match no alert. Returns
-/// these problems for [`Survey::routing`].
+/// a survey with only these problems, and the probes without an alert.
 pub(crate) async fn routing_problems(
     node: &impl StateReader,
     scope: Scope,
-) -> Result<Vec<Problem>, ProposeError> {
+) -> Result<Survey, ProposeError> {
     let answers = fold(node, |s| &s.outbox, Answers::default(), |all, _, _, row| all.add(row));
     let answers = answers.await?;
     let begin = |state: &State, _: &Live<'_>| Routing::begin(state, scope, answers);
@@ -54,7 +58,7 @@ pub(crate) async fn routing_problems(
     let mut found = Found::default();
     found.first(routing.dead, "routes match no alert");
     found.first(routing.silent, "problems of routes and alerts that cannot notify anybody");
-    Ok(found.0)
+    Ok(Survey { routing: found.0, unnotified: routing.unnotified.note(), ..Survey::default() })
 }
 
 impl Routing {
@@ -66,12 +70,21 @@ impl Routing {
         {
             silent.add(|| problem);
         }
-        Routing { scope, answers, silent, dead: FirstLines::default() }
+        Routing {
+            scope,
+            answers,
+            silent,
+            dead: FirstLines::default(),
+            unnotified: Unnotified::default(),
+        }
     }
 
     fn see(&mut self, state: &State, _: &Live<'_>, resource: &Resource) {
         if !self.scope.may_read(&resource.namespace) {
             return;
+        }
+        if resource.kind == ResourceKind::Probe {
+            self.unnotified.add(state, &Change::default(), resource);
         }
         let mut rules = reach::of_resource(state, &Change::default(), resource, &self.answers);
         rules.retain(|rule| !rule.has_only_broken_receivers());

@@ -43,7 +43,7 @@ pub(crate) async fn survey(node: &impl StateReader, scope: &Scope) -> Result<Sur
     let routing = routing_problems(node, scope.clone()).await?;
     let zone_gaps = gaps::read(node, scope.clone()).await?;
     let now_us = node.read_state("api::survey", |_, live| live.now_us).await?;
-    Ok(Survey { routing, zone_gaps, runs: total(node, now_us).await? })
+    Ok(Survey { zone_gaps, runs: total(node, now_us).await?, ..routing })
 }
 
 /// The checks that some prober sees as down. One pass over the votes is much faster than a search

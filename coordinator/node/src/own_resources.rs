@@ -70,6 +70,11 @@ impl OwnResources {
         self.lock().differing.clone()
     }
 
+    /// What [`OwnResources::set_gone`] has got.
+    pub fn gone(&self) -> BTreeSet<[String; 3]> {
+        self.lock().gone.clone()
+    }
+
     /// Whether the files of `up` no longer define this resource.
     pub fn is_gone(&self, ResourceKey { kind, namespace, name }: &ResourceKey) -> bool {
         self.lock().gone.contains(&[kind, namespace, name].map(String::clone))

@@ -20,7 +20,9 @@ use crate::words::{capitalized, count, names, names_of, text, thousands};
 /// Builds the overview, which is the home page of the dashboard.
 pub fn overview(site: &Site, view: &Overview) -> String {
     let (now, found) = (site.now(), Findings::of(view));
-    let remarks = remarks(site, view);
+    let mut remarks = remarks(site, view);
+    let Status { unnotified_probes, differing_files, .. } = &site.status;
+    remarks.extend(unnotified_probes.iter().chain(differing_files).map(String::as_str));
     let is_few = view.total <= FEW_PROBES && !view.trends.is_empty();
     let main = html! {
         (last_hours(now, view))

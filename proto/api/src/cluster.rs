@@ -67,9 +67,12 @@ pub struct Status {
     /// One sentence for each chat that has not confirmed its last message. At most 20.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unconfirmed_receivers: Vec<String>,
-    /// Sentences about the stored resources that differ from the files of `up`.
+    /// Sentences about stored resources that differ from the files of `up`, or have left them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub differing_files: Vec<String>,
+    /// A sentence about the probes that have no alert for an outage.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unnotified_probes: Option<String>,
     /// The problems that a person should look at, at most 20 of each kind. The wording can change.
     pub degraded: Vec<String>,
     /// The same problems as in `degraded`, each with the object that it is about.

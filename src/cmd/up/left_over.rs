@@ -158,9 +158,11 @@ fn print_kept(left: &Entries, hints: &CommandHints) {
     for [kind, namespace, name] in left.keys() {
         groups.entry((kind, namespace)).or_default().push(name);
     }
-    // A policy cannot be deleted before the probe or the SLO that uses it.
+    // A policy or a receiver cannot be deleted before the resource that uses it.
     let mut groups = Vec::from_iter(groups);
-    groups.sort_by_key(|((kind, _), _)| **kind == ResourceKind::BurnRatePolicy);
+    groups.sort_by_key(|((kind, _), _)| {
+        **kind == ResourceKind::BurnRatePolicy || **kind == ResourceKind::Receiver
+    });
     for ((kind, namespace), names) in groups {
         let Some(kind) = ResourceKind::from_name(kind) else { continue };
         let words = format!("delete {} {} -n {namespace}", kind.singular(), names.join(" "));

@@ -3,7 +3,7 @@
 use nix::sys::signal::Signal;
 
 use super::up::{Up, good_runs, probe, succeed};
-use crate::harness::{free_ports, quick_slo};
+use crate::harness::{answers_text, free_ports, quick_slo, wait_for};
 
 #[test]
 fn changed_files_are_applied_and_missing_resources_are_named() {
@@ -73,4 +73,24 @@ fn many_probes_and_slos_are_counted_on_the_first_screen() {
         assert!(screen.contains(part), "{part:?} is not in {screen}");
     }
     assert!(!screen.contains("VERDICT"), "{screen}");
+}
+
+#[test]
+fn probe_without_an_alert_for_outages_or_without_a_file_is_flagged() {
+    let up = Up::new();
+    let server = up.start(&[]);
+    let wait_for_flag = |text: &str| {
+        up.admin().wait_json(text, &["status"], |status| status.to_string().contains(text));
+        wait_for("the overview", || answers_text(up.http, "/")?.find(text));
+    };
+
+    let only_slow = up.probe("web").replace("tcp:", "alerts: [{slowerThan: 900ms}], tcp:");
+    up.write("resources/a.yaml", &only_slow);
+    server.wait_for_line("nobody will be notified when web is down");
+    wait_for_flag("nobody will be notified when web is down");
+
+    std::fs::remove_file(up.path("resources/a.yaml")).expect("a file");
+    wait_for_flag("probity delete probe/web -n default");
+    succeed(&up.admin(), &["delete", "probe/web", "-n", "default"]);
+    up.admin().wait_json("no flag", &["status"], |status| status["differingFiles"].is_null());
 }

@@ -1,4 +1,4 @@
-//! Probes whose outages notify nobody: they have neither an alert of their own nor an SLO with
+//! Probes whose outages notify nobody: they have neither a `downFor` alert nor an SLO with
 //! alerts.
 
 use std::collections::BTreeSet;
@@ -17,10 +17,10 @@ pub const ADD_ALERT: &str = "add `alerts: [{downFor: 5m}]` to the probe";
 /// nobody.
 const NAMED_MAX: usize = 2;
 
-/// Whether an outage of this probe would go unannounced. That is the case if neither the probe nor
-/// any of its SLOs has alerts configured. A probe that only tells roles needs none.
+/// Whether an outage of this probe would go unannounced. An alert for slow responses or for a
+/// certificate does not fire in an outage. A probe that only tells roles needs no alert.
 pub fn is_unnotified(state: &State, namespace: &str, probe: &str) -> bool {
-    lacks_alerts(state, namespace, probe) && !tells_roles(state, namespace, probe)
+    lacks(state, namespace, probe, has_down_alert) && !tells_roles(state, namespace, probe)
 }
 
 /// Whether a check is down only because another target of its probe has the role, such as primary.
@@ -39,11 +39,22 @@ fn tells_roles(state: &State, namespace: &str, probe: &str) -> bool {
     })
 }
 
+fn has_down_alert(spec: &ProbeSpec) -> bool {
+    spec.alerts
+        .iter()
+        .any(|alert| matches!(alert.condition, Some(probe_alert::Condition::DownForUs(_))))
+}
+
 pub(crate) fn lacks_alerts(state: &State, namespace: &str, probe: &str) -> bool {
+    lacks(state, namespace, probe, |spec| !spec.alerts.is_empty())
+}
+
+/// Whether a probe has neither suitable alerts of its own, nor an SLO with alerts.
+fn lacks(state: &State, namespace: &str, probe: &str, has_own: fn(&ProbeSpec) -> bool) -> bool {
     let resource =
         state.resources.get(&crate::resource_key(ResourceKind::Probe.name(), namespace, probe));
     let has_alerts = match resource.and_then(|resource| resource.spec.as_ref()) {
-        Some(Spec::Probe(spec)) => !spec.alerts.is_empty(),
+        Some(Spec::Probe(spec)) => has_own(spec),
         _ => false,
     };
     !has_alerts && !slo::of_probe(state, namespace, probe).any(|(_, slo)| !slo.no_alerts)
@@ -72,7 +83,7 @@ impl Unnotified {
     pub fn add(&mut self, state: &State, change: &Change<'_>, resource: &Resource) {
         let Resource { namespace, name, .. } = resource;
         match &resource.spec {
-            Some(Spec::Probe(spec)) if spec.alerts.is_empty() => {
+            Some(Spec::Probe(spec)) if !has_down_alert(spec) => {
                 let stays = |slo: &Resource| {
                     let written =
                         slos::lookup(state, namespace)(ResourceKind::Slo, slo::slo_name(&slo.name));
