@@ -73,7 +73,7 @@ pub(crate) use slo_export::SloExportCommand;
 pub(crate) use token::TokenCommand;
 pub(crate) use up::UpArgs;
 pub(crate) use uptime::UptimeArgs;
-pub(crate) use verbs::{AckArgs, DeleteArgs, GetArgs, NameArgs, PauseArgs};
+pub(crate) use verbs::{AckArgs, DeleteArgs, EditArgs, GetArgs, NameArgs, PauseArgs};
 pub(crate) use zones::ZonesArgs;
 
 /// Monitor services from several zones, and test the alerts with injected faults.
@@ -191,6 +191,8 @@ pub(crate) enum Command {
     History(HistoryArgs),
     /// Show the uptime and the outages of all probes in a month
     Uptime(UptimeArgs),
+    /// Edit a resource and its file in $EDITOR, review it, and apply it
+    Edit(EditArgs),
     /// Delete resources, silences or stopped probers
     #[command(
         after_help = "Examples:\n  probity delete probe shop-http shop-tcp\n  probity delete \

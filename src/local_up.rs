@@ -53,6 +53,9 @@ pub(crate) struct LocalFiles {
     /// Release 0.5.0 names none, and reads no requests of `add`.
     #[serde(default)]
     pub(crate) data_dir: Option<PathBuf>,
+    /// Whether the only path is the default folder, which may also have files of other tools.
+    #[serde(default)]
+    pub(crate) is_default: bool,
     /// The values of `--set`.
     #[serde(default)]
     pub(crate) parameters: BTreeMap<String, String>,

@@ -71,6 +71,21 @@ pub(crate) struct DeleteArgs {
     /// Also delete an SLO's error budget history now; by default it is kept for one SLO window
     #[arg(long)]
     pub(crate) purge: bool,
+    /// Also remove the resources from the files of the `up` in this directory, without asking
+    #[arg(long, conflicts_with = "file")]
+    pub(crate) remove_from_file: bool,
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = "In the directory of a running `up`, this changes the file that has the \
+    resource. Elsewhere it changes only the stored resource.\n\nExamples:\n  probity edit shop\n  \
+    probity edit route/notify")]
+pub(crate) struct EditArgs {
+    #[command(flatten)]
+    pub(crate) name: NameArgs,
+    /// Apply the edit even if the review fails, without asking
+    #[arg(short, long)]
+    pub(crate) yes: bool,
 }
 
 #[derive(Debug, Args)]

@@ -133,7 +133,7 @@ async fn read_request(api: &mut Api, args: &ChangeArgs) -> Result<ApplyRequest, 
     })
 }
 
-fn review_of(reply: &ApplyReply) -> Option<ChangeReview> {
+pub(super) fn review_of(reply: &ApplyReply) -> Option<ChangeReview> {
     serde_json::from_str(&reply.review_json).ok()
 }
 

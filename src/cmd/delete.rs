@@ -1,21 +1,26 @@
 //! The command `delete`: deletes resources, ends silences, and removes stopped probers. It resolves
-//! all names before the first change.
+//! all names before the first change. It offers to remove a resource from the files of `up` too.
 
+use std::io::IsTerminal;
 use std::process::ExitCode;
 
 use probity_api::{Object, Prober};
+use probity_proto::ResourceKind;
 use probity_proto::text::shell_word;
 use probity_proto::v1::ResourceKey;
-use probity_rpc::v1::{DeleteRequest, RemoveProberRequest};
+use probity_resources::owned_slo;
+use probity_rpc::v1::{ApplyReply, DeleteRequest, RemoveProberRequest};
 
 use super::apply::{keys_of_files, report};
+use super::gameday::confirm;
 use super::silence;
+use super::source_files::{self, Sources};
 use crate::api::{Api, request_id};
 use crate::args::{DeleteArgs, Format};
 use crate::client::lookup;
 use crate::client::names::{Name, Query};
 use crate::kind::Kind;
-use crate::output::print_out;
+use crate::output::{print_err, print_out};
 use crate::{Fail, Outcome};
 
 pub(super) async fn run(api: &mut Api, args: DeleteArgs) -> Outcome {
@@ -26,6 +31,9 @@ pub(super) async fn run(api: &mut Api, args: DeleteArgs) -> Outcome {
             for query in queries(first, &args.names)? {
                 names.push(lookup::resolve(api, &query).await?.whole()?);
             }
+            if args.remove_from_file && names.iter().any(|n| !matches!(n.kind, Kind::Resource(_))) {
+                return Err(Fail::misuse("--remove-from-file is only for resources: leave it out"));
+            }
             if names.iter().all(|name| name.kind == Kind::Prober) {
                 return remove_probers(api, names.into_iter().map(|n| n.name).collect()).await;
             }
@@ -35,15 +43,102 @@ pub(super) async fn run(api: &mut Api, args: DeleteArgs) -> Outcome {
             names.into_iter().map(key_of).collect::<Result<Vec<_>, _>>()?
         }
     };
-    let mut keys = keys.into_iter();
+    if !args.file.is_empty() {
+        return report(&send(api, &keys, &args).await?, Format::Table, false);
+    }
+    let note = match find_files(api, &keys).await {
+        Ok(Some((sources, names))) => {
+            if args.remove_from_file || ask(&format!("Also remove it from {names}?"))? {
+                return delete_with_files(api, &sources, &keys, &args).await;
+            }
+            Some(format!("it is still in {names}, so `up` may restore it: remove it there"))
+        }
+        Ok(None) if args.remove_from_file => {
+            return Err(Fail::no(
+                "nothing was deleted: no `up` in this directory has it in a file; run this where \
+                 `up` runs, or without --remove-from-file",
+            ));
+        }
+        Ok(None) => None,
+        Err(fail) if args.remove_from_file => return Err(fail),
+        Err(fail) => Some(format!("it may still be in a file: {}", fail.message)),
+    };
+    let code = report(&send(api, &keys, &args).await?, Format::Table, false)?;
+    if let Some(note) = note {
+        print_err!("note: {note}");
+    }
+    Ok(code)
+}
+
+async fn send(api: &mut Api, keys: &[ResourceKey], args: &DeleteArgs) -> Result<ApplyReply, Fail> {
+    let mut keys = keys.iter().cloned();
     let request = DeleteRequest {
         request_id: request_id(),
         key: keys.next(),
         purge: args.purge,
         more: keys.collect(),
     };
-    let reply = api.call(async |mut c| c.delete(request.clone()).await).await?;
-    report(&reply, Format::Table, false)
+    api.call(async |mut c| c.delete(request.clone()).await).await
+}
+
+/// A script that redirects the input or the output is not asked.
+fn ask(question: &str) -> Result<bool, Fail> {
+    Ok(std::io::stdin().is_terminal() && std::io::stdout().is_terminal() && confirm(question)?)
+}
+
+/// Returns the files of `up`, and the names of those that have one of the resources.
+async fn find_files(
+    api: &mut Api,
+    keys: &[ResourceKey],
+) -> Result<Option<(Sources, String)>, Fail> {
+    let sources = Sources::of_local_up(api).await?;
+    let names = match sources.defining(keys)?.as_slice() {
+        [] => return Ok(None),
+        [only] => only.name.clone(),
+        [first, more @ ..] => format!("{} and {} more", first.name, more.len()),
+    };
+    Ok(Some((sources, names)))
+}
+
+async fn delete_with_files(
+    api: &mut Api,
+    sources: &Sources,
+    keys: &[ResourceKey],
+    args: &DeleteArgs,
+) -> Outcome {
+    let all = [keys.to_vec(), own_policies(sources, keys)].concat();
+    let mut staged = sources.stage_removal(&all)?;
+    let mut reply = send(api, &all, args).await?;
+    if !reply.problems.is_empty() && all.len() > keys.len() {
+        // Another SLO uses the policy, so that stays.
+        staged.clear();
+        staged = sources.stage_removal(keys)?;
+        reply = send(api, keys, args).await?;
+    }
+    let code = report(&reply, Format::Table, false)?;
+    for file in staged {
+        print_out!("{}", file.commit()?);
+    }
+    Ok(code)
+}
+
+/// The policies that `add --slo` has written directly after these probes.
+fn own_policies(sources: &Sources, keys: &[ResourceKey]) -> Vec<ResourceKey> {
+    let mut found = Vec::new();
+    for pair in sources.parse().resources.windows(2) {
+        let [probe, next] = [0, 1].map(|i: usize| source_files::key_of(&pair[i].resource));
+        let policy = ResourceKey {
+            kind: ResourceKind::BurnRatePolicy.into(),
+            namespace: probe.namespace.clone(),
+            name: owned_slo::name_for(&probe.name),
+        };
+        let is_own =
+            probe.kind == ResourceKind::Probe && next == policy && pair[0].file == pair[1].file;
+        if is_own && keys.contains(&probe) && !keys.contains(&policy) {
+            found.push(policy);
+        }
+    }
+    found
 }
 
 /// Parses `KIND NAME...`, one name, or several names such as `probe/a slo/b`.

@@ -47,7 +47,12 @@ pub(super) fn read_with_places(
     read.map(|()| walk.files)
 }
 
-fn read_file(path: &Path) -> Result<SourceFile, Fail> {
+/// Whether a file in a shared folder is meant to have resources, valid or not.
+pub(super) fn is_for_probity(file: &SourceFile) -> bool {
+    ["probity/v", "openslo/v"].iter().any(|own| file.text.contains(own))
+}
+
+pub(super) fn read_file(path: &Path) -> Result<SourceFile, Fail> {
     let text = text::read_file(path, FILE_BYTES_MAX).map_err(|e| unreadable(path, &e))?;
     Ok(SourceFile { name: path.display().to_string(), text })
 }

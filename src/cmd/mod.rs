@@ -28,6 +28,7 @@ mod demo;
 mod describe;
 mod drill;
 mod drill_report;
+mod edit;
 #[cfg_attr(not(target_os = "linux"), path = "fault/portable.rs")]
 mod fault;
 mod files;
@@ -64,6 +65,7 @@ mod shop;
 mod silence;
 mod slo;
 mod slo_export;
+mod source_files;
 mod status;
 mod tables;
 mod targets;
@@ -194,6 +196,7 @@ async fn run_on_cluster(
         Command::Zones(args) => zones::show(api, args, format).await,
         Command::History(args) => history::show(api, args, format).await,
         Command::Uptime(args) => uptime::show(api, args, output).await,
+        Command::Edit(args) => edit::run(api, args, format).await,
         Command::Delete(args) => delete::run(api, args).await,
         Command::Run(args) => trial::run(api, args, format).await,
         Command::Pause(args) => pause::pause(api, args, format).await,

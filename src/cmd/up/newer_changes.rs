@@ -207,6 +207,12 @@ pub(crate) fn keep_after_restore(data_dir: &Path, old_id: &str, new_id: &str) ->
     ca::write(&path, &serde_json::to_string(&hashes).unwrap_or_default(), 0o600)
 }
 
+/// The cluster to which the `up` with this data has applied its files.
+pub(crate) fn applied_cluster(data_dir: &Path) -> Option<String> {
+    let text = std::fs::read_to_string(data_dir.join(FILE)).ok()?;
+    Some(serde_json::from_str::<Hashes>(&text).ok()?.cluster)
+}
+
 /// Names the first resources, each with its file.
 pub(super) fn names(all: &[&Written]) -> String {
     let name = |Written { key, file, .. }: &&Written| {

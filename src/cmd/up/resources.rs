@@ -110,7 +110,7 @@ impl Resources {
         let secrets_dir = std::path::absolute(config.coordinator.secrets_dir.as_ref()?).ok()?;
         let data_dir = std::path::absolute(&self.data_dir).ok();
         let parameters = self.parameters.clone();
-        LocalFiles { paths, secrets_dir, zone, data_dir, parameters }
+        LocalFiles { paths, secrets_dir, zone, data_dir, is_default: self.is_default, parameters }
             .announce(&config.data_dir)
             .ok()
     }
@@ -127,9 +127,7 @@ impl Resources {
         let files = self.present_paths().try_fold(self.fixed.clone(), |mut all, path| {
             let mut files = files::read_with_places(path, &mut places)?;
             if self.is_default {
-                files.retain(|file| {
-                    ["probity/v", "openslo/v"].iter().any(|own| file.text.contains(own))
-                });
+                files.retain(files::is_for_probity);
             }
             if self.prunes && !files.iter().any(|file| probity_resources::has_resources(&file.text))
             {

@@ -5,6 +5,7 @@ mod clusters;
 mod complete_backups;
 mod containers;
 mod credentials;
+mod editing;
 mod files;
 mod first_hour;
 mod full_disk;

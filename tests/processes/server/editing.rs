@@ -1,0 +1,123 @@
+//! `add`, `edit` and `delete` keep the files and the store of a plain `up` in agreement.
+
+use probity_test_support::Recorder;
+
+use super::one_command::run_beside;
+use super::up::{Up, succeed};
+use crate::harness::{Server, probity};
+
+const FILE: &str = "monitoring/shop.yaml";
+
+/// With a login, the commands in its directory find this `up` on any port.
+pub(super) fn start_plain(up: &Up) -> Server {
+    up.write("up.log", "");
+    let server = Server::spawn(up.command(&["--login"]), &up.path("up.log"));
+    server.wait_for_line("Ctrl-C stops");
+    server
+}
+
+/// Runs a command that must exit with `code`, and returns its output.
+pub(super) fn run_line(up: &Up, line: &str, code: i32) -> String {
+    let (found, said) = run_beside(up, &Vec::from_iter(line.split(' ')));
+    assert_eq!(found, code, "{line}: {said}");
+    said
+}
+
+pub(super) fn read(up: &Up, name: &str) -> String {
+    std::fs::read_to_string(up.path(name)).expect(name)
+}
+
+/// Edits with a script of sed, and returns the error output of a failure.
+fn edit(up: &Up, args: &[&str], script: &str) -> Option<String> {
+    let mut command = probity(&["edit"]);
+    command.args(args).current_dir(&up.dir).env("TMPDIR", up.dir.path());
+    let output = command.env("VISUAL", format!("sed -i.old '{script}'")).output().expect("it runs");
+    (!output.status.success()).then(|| String::from_utf8_lossy(&output.stderr).into_owned())
+}
+
+fn interval(up: &Up, name: &str) -> serde_json::Value {
+    up.admin().json(&["get", "probe", name]).expect("a probe")["spec"]["interval"].clone()
+}
+
+#[test]
+fn deleted_probe_runs_again_after_add() {
+    let up = Up::new();
+    let site = Recorder::start();
+    let add = format!("add http://{} --name shop", site.address);
+    let mut server = start_plain(&up);
+    run_line(&up, &add, 0);
+    assert!(run_line(&up, "delete shop", 0).contains("still in"));
+
+    run_line(&up, &add, 0);
+
+    run_line(&up, "delete shop", 0);
+    server.stop();
+    run_line(&up, &add, 0);
+    let _server = start_plain(&up);
+    run_line(&up, "get probe shop", 0);
+}
+
+#[test]
+fn add_fails_if_up_does_not_apply_its_file() {
+    let up = Up::new();
+    let site = Recorder::start();
+    let add = format!("add http://{}", site.address);
+    let mut server = up.start(&[]);
+    assert!(run_line(&up, &add, 1).contains("resources -f monitoring"));
+    server.stop();
+    let _server = up.start(&["-f", "monitoring"]);
+    run_line(&up, &add, 0);
+
+    up.write("resources/a.yaml", &up.probe("web").replace("1s", "soon"));
+
+    assert!(run_line(&up, &format!("{add}/cart"), 1).contains("a.yaml:"));
+}
+
+#[test]
+fn edit_changes_the_file_and_the_store_or_neither() {
+    let up = Up::new();
+    let site = Recorder::start();
+    let _server = start_plain(&up);
+    run_line(&up, &format!("add http://{0} --name shop --notify http://{0}/a", site.address), 0);
+    let before = read(&up, FILE);
+    for (script, error) in [
+        ("s/30s/soon/", "shop.yaml:"),
+        ("s/\"shop\"/other/", "cannot rename"),
+        ("/downFor/d", "the review failed"),
+    ] {
+        let said = edit(&up, &["shop"], script).expect(script);
+        assert!(said.contains(error) && said.contains("your edit is kept"), "{said}");
+        assert_eq!(read(&up, FILE), before);
+    }
+
+    assert_eq!(edit(&up, &["probe/shop", "--yes"], "s/30s/20s/"), None);
+
+    assert_eq!(read(&up, FILE), before.replace("30s", "20s"));
+    assert_eq!(interval(&up, "shop"), "20s");
+}
+
+#[test]
+fn edit_changes_a_resource_without_a_file() {
+    let up = Up::new();
+    let _server = start_plain(&up);
+    up.admin().apply(up.dir.path(), &up.probe("manual"));
+
+    assert_eq!(edit(&up, &["probe", "manual", "--yes"], "s/1s/2s/"), None);
+
+    assert_eq!(interval(&up, "manual"), "2s");
+}
+
+#[test]
+fn delete_removes_the_file_of_a_probe_with_its_policy() {
+    let up = Up::new();
+    let site = Recorder::start();
+    let _server = start_plain(&up);
+    run_line(&up, &format!("add http://{} --name shop --slo 99", site.address), 0);
+    assert_eq!(edit(&up, &["shop", "--yes"], "s/interval: 30s/interval: 20s/"), None);
+    succeed(&up.admin(), &["get", "slo", "shop-availability"]);
+
+    let said = run_line(&up, "delete shop --remove-from-file", 0);
+
+    assert!(said.contains("burnratepolicy/shop-availability deleted"), "{said}");
+    assert!(!up.path(FILE).exists());
+}
