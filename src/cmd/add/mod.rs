@@ -230,7 +230,7 @@ impl Added {
         for AddedReceiver { name, service, file, .. } in &self.earlier_receivers {
             lines.push(format!("Alerts also go to {service}, by {file}."));
             let file = shell_word(file);
-            lines.push(format!("  To end that: {} delete -f {file}; rm {file}", invoked()));
+            lines.push(format!("  To end that: {} delete -f {file} && rm {file}", invoked()));
         }
         lines.extend(self.other_receivers_line());
         lines

@@ -125,11 +125,11 @@ impl Requests {
         names.flat_map(|name| [name.clone(), owned_slo::name_for(name)]).collect()
     }
 
-    pub(in crate::cmd) fn reject(self, problem: &str) {
+    pub(in crate::cmd) fn reject(&mut self, problem: &str) {
         self.finish(|_| State::Rejected(problem.to_owned()));
     }
 
-    pub(in crate::cmd) fn confirm(self, reply: &ApplyReply) {
+    pub(in crate::cmd) fn confirm(&mut self, reply: &ApplyReply) {
         let keys = reply.changes.iter().filter_map(|change| change.key.as_ref());
         let applied = BTreeSet::from_iter(keys.map(|key| key.name.as_str()));
         self.finish(|names| match names.iter().find(|name| !applied.contains(name.as_str())) {
@@ -138,8 +138,8 @@ impl Requests {
         });
     }
 
-    fn finish(self, state_of: impl Fn(&[String]) -> State) {
-        for (path, mut request) in self.0 {
+    fn finish(&mut self, state_of: impl Fn(&[String]) -> State) {
+        for (path, mut request) in self.0.drain(..) {
             request.state = state_of(&request.names);
             // On a full disk, a request that stays new would cause reloads without end.
             if write(&path, &request).is_err() {

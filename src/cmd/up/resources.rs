@@ -150,15 +150,16 @@ impl Resources {
         api: &mut Api,
         mut read: Reading,
     ) -> Result<ApplyReply, Fail> {
+        let mut requests = std::mem::take(&mut read.requests);
         let mut held_back = Vec::new();
         if let (Some(node), Ok(files)) = (&self.node, &mut read.files) {
-            held_back = taken_names::hold_back(node, files).await?;
+            let found = taken_names::hold_back(node, files).await;
+            held_back = found.inspect_err(|fail| requests.reject(&fail.message))?;
         }
         for warning in &held_back {
             print_err!("warning: {warning}");
         }
         self.is_partial = !held_back.is_empty();
-        let requests = std::mem::take(&mut read.requests);
         self.newer.requested = requests.names();
         let sent = self.send(api, read).await;
         let problem = match &sent {

@@ -1,5 +1,6 @@
 //! `up` as the server of a team, and the way from there to a cluster.
 
+mod advice;
 mod backups;
 mod clusters;
 mod complete_backups;
