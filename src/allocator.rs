@@ -18,7 +18,9 @@ pub(crate) fn configure(command: &Command) {
         return_memory_at_once();
     }
     if let Err(error) = probity_allocator::keep_returning_memory() {
-        crate::output::print_err!("warning: cannot start the thread that returns memory: {error}");
+        crate::render::output::print_err!(
+            "warning: cannot start the thread that returns memory: {error}"
+        );
     }
 }
 
@@ -38,6 +40,8 @@ fn return_memory_at_once() {
     {
         let mut again = std::process::Command::new(program);
         let error = again.arg0(name).args(args).env(PURGE_DELAY, "0").exec();
-        crate::output::print_err!("warning: cannot start again with {PURGE_DELAY}=0: {error}");
+        crate::render::output::print_err!(
+            "warning: cannot start again with {PURGE_DELAY}=0: {error}"
+        );
     }
 }

@@ -1,80 +1,56 @@
 //! The command line: all subcommands and flags, with their help texts. Invalid combinations are
-//! rejected here, before a command runs.
+//! rejected here, before a command runs. It re-exports the arguments that lie beside a command.
 
-mod add;
-mod alert;
-mod apply;
-mod backup;
-mod blackbox;
-mod ca;
-mod cluster;
-mod drill;
-mod durations;
-mod explore;
-#[cfg_attr(not(target_os = "linux"), allow(dead_code))]
-mod fault;
-mod gameday;
+pub(crate) mod durations;
 pub(crate) mod help;
-mod history;
-mod import;
-mod incident;
-mod join;
-mod maintenance;
-mod operator;
 mod output;
-mod probe;
-mod probe_files;
-mod proxy;
-mod runner;
-mod server;
-mod slo;
-mod slo_export;
-mod token;
-#[cfg_attr(not(target_os = "linux"), allow(dead_code))]
-mod up;
-mod uptime;
-mod verbs;
-mod zones;
+pub(crate) mod verbs;
 
 use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand};
 
-pub(crate) use add::{AddArgs, NewFiles};
-pub(crate) use alert::{AlertCommand, SilenceArgs};
-pub(crate) use apply::{ApplyArgs, ChangeArgs, ValidateArgs};
-pub(crate) use backup::{BackupArgs, RestoreArgs};
-pub(crate) use blackbox::{BlackboxArgs, BlackboxImportArgs, Level, LogFormat};
-pub(crate) use ca::{
+pub(crate) use crate::cmd::access::ca_args::{
     CaCommand, CaEnrolArgs, CaInitArgs, CaIssueArgs, CaRevokeArgs, CaSignArgs, CaTokenArgs,
 };
-pub(crate) use cluster::{ClusterCommand, ClusterCreateArgs, ClusterGrowArgs};
-pub(crate) use drill::{DrillArgs, Every};
-pub(crate) use explore::ExploreArgs;
-pub(crate) use fault::{FaultCommand, FaultRunArgs, InjectorArgs};
-pub(crate) use gameday::{
+pub(crate) use crate::cmd::access::token_args::TokenCommand;
+pub(crate) use crate::cmd::alerts::alert_args::{AlertCommand, SilenceArgs};
+pub(crate) use crate::cmd::alerts::incident_args::IncidentCommand;
+pub(crate) use crate::cmd::alerts::maintenance_args::{MaintenanceCommand, MaintenanceStartArgs};
+pub(crate) use crate::cmd::chaos::drill_args::{DrillArgs, Every};
+pub(crate) use crate::cmd::chaos::fault_args::{FaultCommand, FaultRunArgs, InjectorArgs};
+pub(crate) use crate::cmd::chaos::gameday::args::{
     ApproveArgs, ChaosToolkitArgs, Expected, GameDayCommand, GameDayRunArgs, ObserveArgs,
     named_values,
 };
-pub(crate) use history::HistoryArgs;
-pub(crate) use import::{ImportCommand, PrometheusImportArgs, SloImportArgs};
-pub(crate) use incident::IncidentCommand;
-pub(crate) use join::{InviteArgs, JoinArgs};
-pub(crate) use maintenance::{MaintenanceCommand, MaintenanceStartArgs};
-pub(crate) use operator::OperatorArgs;
+pub(crate) use crate::cmd::chaos::gameday::explore::args::ExploreArgs;
+pub(crate) use crate::cmd::chaos::proxy_args::ProxyArgs;
+pub(crate) use crate::cmd::cluster::backup_args::{BackupArgs, RestoreArgs};
+pub(crate) use crate::cmd::cluster::join::args::{InviteArgs, JoinArgs};
+pub(crate) use crate::cmd::cluster::members_args::{
+    ClusterCommand, ClusterCreateArgs, ClusterGrowArgs,
+};
+pub(crate) use crate::cmd::probes::add::args::{AddArgs, NewFiles};
+pub(crate) use crate::cmd::probes::history_args::HistoryArgs;
+pub(crate) use crate::cmd::probes::probe_args::ProbeArgs;
+pub(crate) use crate::cmd::probes::probe_files::args::ProbeFilesArgs;
+pub(crate) use crate::cmd::probes::uptime_args::UptimeArgs;
+pub(crate) use crate::cmd::probes::zones_args::ZonesArgs;
+pub(crate) use crate::cmd::resources::change_args::{ApplyArgs, ChangeArgs, ValidateArgs};
+pub(crate) use crate::cmd::resources::import::args::{
+    ImportCommand, PrometheusImportArgs, SloImportArgs,
+};
+pub(crate) use crate::cmd::servers::blackbox_args::{
+    BlackboxArgs, BlackboxImportArgs, Level, LogFormat,
+};
+pub(crate) use crate::cmd::servers::operator_args::OperatorArgs;
+pub(crate) use crate::cmd::servers::runner_args::{RunnerArgs, RunnerCommand};
+pub(crate) use crate::cmd::servers::server_args::{ProberArgs, ServerArgs};
+pub(crate) use crate::cmd::slo::args::SloCommand;
+pub(crate) use crate::cmd::slo::export::args::SloExportCommand;
+pub(crate) use crate::cmd::up::args::UpArgs;
 pub(crate) use output::{Format, Output};
-pub(crate) use probe::ProbeArgs;
-pub(crate) use probe_files::ProbeFilesArgs;
-pub(crate) use proxy::ProxyArgs;
-pub(crate) use runner::{RunnerArgs, RunnerCommand};
-pub(crate) use server::{ProberArgs, ServerArgs};
-pub(crate) use slo::SloCommand;
-pub(crate) use slo_export::SloExportCommand;
-pub(crate) use token::TokenCommand;
-pub(crate) use up::UpArgs;
-pub(crate) use uptime::UptimeArgs;
 pub(crate) use verbs::{AckArgs, DeleteArgs, EditArgs, GetArgs, NameArgs, PauseArgs};
-pub(crate) use zones::ZonesArgs;
 
 /// Monitor services from several zones, and test the alerts with injected faults.
 #[derive(Debug, Parser)]
@@ -163,7 +139,7 @@ pub(crate) enum Command {
         after_help = format!(
             "Examples:\n  probity get probes -w\n  probity get slos -A -o wide\n  probity get \
              probe shop-http -o yaml\n\nKinds: {}",
-            crate::kind::Kind::list(" ")
+            crate::client::kind::Kind::list(" ")
         )
     )]
     Get(GetArgs),

@@ -5,21 +5,13 @@
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
 mod allocator;
-mod api;
 mod args;
-mod cells;
 mod client;
 mod cmd;
 mod guess;
-mod kind;
-mod local_up;
 mod outcome;
-mod output;
-mod renewal;
+mod render;
 mod runtime;
-mod screen;
-mod settings;
-mod trace;
 
 use std::process::ExitCode;
 
@@ -27,6 +19,7 @@ use clap::Parser;
 use clap::error::ErrorKind;
 
 pub(crate) use outcome::{Fail, Outcome, exit};
+use render::output;
 
 /// The tree of all subcommands and flags.
 pub fn command_line() -> clap::Command {

@@ -2,7 +2,7 @@
 
 use probity_proto::units::parse_duration;
 
-pub(super) fn positive_duration(text: &str) -> Result<u64, String> {
+pub(crate) fn positive_duration(text: &str) -> Result<u64, String> {
     match parse_duration(text)? {
         0 => Err("expected a duration above 0".to_owned()),
         us => Ok(us),

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use clap::Args;
 
 use super::durations::positive_duration;
+use crate::client::kind::Kind;
 use crate::client::names::Query;
-use crate::kind::Kind;
 use crate::outcome::Fail;
 
 #[derive(Debug, Args)]

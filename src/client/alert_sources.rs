@@ -4,8 +4,8 @@
 use probity_api::{Alert, List, Object, Slo};
 
 use super::names::Name;
-use crate::api::Api;
-use crate::kind::Kind;
+use crate::client::api::Api;
+use crate::client::kind::Kind;
 use crate::outcome::Fail;
 
 /// The kinds whose names stand for alerts.

@@ -9,8 +9,8 @@ use probity_core::alerting::AlertSource;
 use serde_json::Value;
 
 use super::names::{Name, Query};
-use crate::api::{Api, encode, item_path, items};
-use crate::kind::Kind;
+use crate::client::api::{Api, encode, item_path, items};
+use crate::client::kind::Kind;
 use crate::outcome::Fail;
 
 /// Resolves a name, and switches `api` to the object's namespace.

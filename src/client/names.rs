@@ -8,7 +8,7 @@ use std::fmt;
 
 use probity_proto::text::shell_word;
 
-use crate::kind::Kind;
+use crate::client::kind::Kind;
 use crate::outcome::Fail;
 
 /// One reading of a name.

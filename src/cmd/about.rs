@@ -9,7 +9,7 @@ use probity_coordinator::STORE_FORMAT;
 use probity_core::COMMAND_VERSION;
 
 use crate::args::{Cli, Format};
-use crate::output::{print_out, print_result, print_text};
+use crate::render::output::{print_out, print_result, print_text};
 use crate::{Fail, Outcome};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");

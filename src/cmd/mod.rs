@@ -1,95 +1,38 @@
-//! Runs the subcommands. Each group of commands has its own file. Most commands that need no
+//! Runs the subcommands. Each group of commands has its own folder. Most commands that need no
 //! coordinator run before the user's context (the connection settings) is loaded, so they work
 //! without a context.
 
 mod about;
-mod add;
-mod alert;
-mod alert_cells;
-mod annotate;
-mod apply;
-mod approval_request;
-mod approve;
-pub(crate) mod audit_change;
-mod authority;
-mod backup;
-mod blackbox;
-mod blackbox_log;
-mod ca;
-mod ca_issue;
-mod ca_revoke;
-mod change;
-mod cluster;
-mod cluster_create;
-mod cluster_grow;
-mod context;
-mod delete;
-mod demo;
-mod describe;
-mod drill;
-mod drill_report;
-mod edit;
-#[cfg_attr(not(target_os = "linux"), path = "fault/portable.rs")]
-mod fault;
-mod files;
-mod gameday;
-mod gameday_notes;
-mod get;
-mod halt;
-mod history;
-pub(crate) mod import;
-mod incident;
-mod invite;
-mod join;
-mod junit;
-pub(crate) mod look_lines;
-mod maintenance;
-mod maintenance_cells;
-mod member_host;
+pub(crate) mod access;
+pub(crate) mod alerts;
+pub(crate) mod chaos;
+pub(crate) mod cluster;
 mod name_arguments;
-mod on_call;
-mod operator;
-pub(crate) mod own_runner;
-mod parameters;
-mod pause;
-mod probe;
-mod probe_files;
-mod proxy;
-mod receiver;
-mod restore;
-mod review_report;
-mod runner;
-pub(crate) mod server;
-mod service_account;
-mod shop;
-mod silence;
-mod slo;
-mod slo_export;
-mod source_files;
-mod status;
-mod tables;
-mod targets;
-#[cfg(debug_assertions)]
-mod test_panic;
-mod token;
-mod top;
-mod trial;
-mod up;
-mod uptime;
-mod watch;
-mod why;
-mod zones;
+pub(crate) mod probes;
+pub(crate) mod resources;
+pub(crate) mod servers;
+mod shared;
+pub(crate) mod slo;
+pub(crate) mod up;
 
-use crate::api::Api;
 use crate::args::{
     AckArgs, AlertCommand, CaCommand, Cli, Command, GameDayCommand, NameArgs, Output,
     ReceiverCommand, SloCommand, TargetsCommand,
 };
-use crate::kind::Kind;
-use crate::renewal;
-use crate::settings::Settings;
-use crate::trace::CommandTrace;
+use crate::client::api::Api;
+use crate::client::kind::Kind;
+use crate::client::renewal;
+use crate::client::settings::Settings;
+use crate::client::trace::CommandTrace;
 use crate::{Fail, Outcome};
+use access::{ca, ca_issue, ca_revoke, context, token};
+use alerts::{alert, annotate, incident, maintenance, on_call, receiver, silence};
+use chaos::{approve, drill, fault, gameday, gameday_notes, halt, proxy, shop};
+use cluster::{backup, invite, join, members, restore, status, top};
+use probes::{add, history, pause, probe, probe_files, trial, uptime, zones};
+use resources::{change, delete, describe, edit, get, import, targets};
+use servers::{blackbox, operator, runner, server};
+use shared::apply;
 use up::job::{Goal, Job};
 
 /// Runs the subcommand.
@@ -219,7 +162,7 @@ async fn run_on_cluster(
         Command::Maintenance(command) => maintenance::run(api, command, format).await,
         Command::Halt(args) => halt::run(api, args, format).await,
         Command::Invite(args) => invite::run(api, settings, args, format).await,
-        Command::Cluster(command) => cluster::run(api, settings, command, format).await,
+        Command::Cluster(command) => members::run(api, settings, command, format).await,
         Command::Ca(CaCommand::Token(args)) => ca::token(api, settings, args, format).await,
         Command::Ca(CaCommand::Revoke(args)) => ca_revoke::revoke(api, args).await,
         Command::Up(_)

@@ -4,15 +4,15 @@
 use probity_proto::ResourceKind;
 
 use crate::Fail;
-use crate::api::Api;
 use crate::args::{
     AlertCommand, AnnotateArgs, AuditArgs, ClusterCommand, Command, EventsArgs, GameDayCommand,
     MaintenanceCommand, ReceiverCommand, SloCommand, SloExportCommand, TargetsCommand,
 };
+use crate::client::api::Api;
+use crate::client::kind::Kind;
 use crate::client::lookup;
 use crate::client::names::{Name, Query};
-use crate::kind::Kind;
-use crate::output::print_err;
+use crate::render::output::print_err;
 
 const SCENARIO: Kind = Kind::Resource(ResourceKind::Scenario);
 

@@ -1,23 +1,25 @@
 //! Runs the subcommands of `probity slo`, and implements `explain`. That command shows an SLO's
 //! goal (such as 99.9%), its alert rules, and its remaining error budget.
 
+pub(crate) mod args;
 mod budget;
+pub(crate) mod export;
 mod report;
 mod sensitivity;
 mod verify;
-pub(super) mod words;
 
 use std::process::ExitCode;
 
 use probity_api::{AlertState, Object, Rule, Slo, SloUnit, Window};
 
-use self::words::{amount, left, target, window};
 use crate::Outcome;
-use crate::api::{Api, encode, print_answer};
 use crate::args::{Output, SloCommand};
-use crate::cells::{cell, date_time, decimal, duration};
-use crate::kind::Kind;
-use crate::output::{Column, Line, Table};
+use crate::client::api::{Api, encode, print_answer};
+use crate::client::kind::Kind;
+use crate::render::cells::{cell, date_time, decimal, duration};
+use crate::render::output::{Column, Line, Table};
+use crate::render::slo_words;
+use crate::render::slo_words::{amount, left, target, window};
 
 /// The columns of the table of groups.
 const GROUP_COLUMNS: &[Column<Object<Slo>>] = &[
@@ -76,7 +78,7 @@ pub(super) async fn run(api: &mut Api, command: SloCommand, output: Output) -> O
             print_answer(format, &answer, |all| sensitivity::lines(all, &slo))?;
             Ok(ExitCode::SUCCESS)
         }
-        SloCommand::Export(command) => super::slo_export::run(api, command).await,
+        SloCommand::Export(command) => export::run(api, command).await,
         SloCommand::Verify { name } => {
             verify::show(&api.read(&path("verification", &name)).await?, format)
         }
@@ -139,7 +141,7 @@ fn facts(slo: &Slo) -> Vec<String> {
         facts.push(format!("the group of {}", slo.measures()));
     }
     facts.extend(counts(slo));
-    facts.extend(words::warning(slo));
+    facts.extend(slo_words::warning(slo));
     if slo.unit != SloUnit::Composite {
         let events = slo.budget.total.filter(|_| slo.unit == SloUnit::Events);
         let events = events.map(|bad| format!(", or {} bad events", amount(&slo.unit, bad)));
@@ -156,7 +158,7 @@ fn facts(slo: &Slo) -> Vec<String> {
         )
     }));
     // The headline has the reason for an unknown budget.
-    facts.extend(words::data_note(slo).filter(|note| slo.why_unknown().as_ref() != Some(note)));
+    facts.extend(slo_words::data_note(slo).filter(|note| slo.why_unknown().as_ref() != Some(note)));
     facts
 }
 

@@ -1,10 +1,13 @@
 //! The command `up`: runs a complete single-node Probity in one process, from the same parts as a
 //! cluster.
 
+#[cfg_attr(not(target_os = "linux"), allow(dead_code))]
+pub(crate) mod args;
 mod backup_contents;
 mod certificates;
 mod configuration;
 mod deletion;
+mod demo;
 mod first_tests;
 pub(super) mod job;
 mod left_over;
@@ -38,18 +41,19 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::add::Added;
-use super::demo::{Demo, Ports};
-use super::fault::injector::OwnInjector;
-use super::{apply, server};
-use crate::api::Api;
 use crate::args::{Output, UpArgs};
-use crate::local_up::LocalUp;
-use crate::output::{OUTPUT_CLOSED, invoked, print_err, print_lines, print_out};
-use crate::settings::Settings;
+use crate::client::api::Api;
+use crate::client::local_up::LocalUp;
+use crate::client::settings::Settings;
+use crate::cmd::chaos::fault::injector::OwnInjector;
+use crate::cmd::probes::add::Added;
+use crate::cmd::servers::server;
+use crate::cmd::shared::apply;
+use crate::render::output::{OUTPUT_CLOSED, invoked, print_err, print_lines, print_out};
 use crate::{Fail, Outcome, exit};
 use certificates::{ADMIN, Certificates};
 use configuration::{cluster_name, complete_config, read_config};
+use demo::{Demo, Ports};
 use job::Job;
 use resources::Resources;
 use screen::CommandHints;
@@ -96,7 +100,7 @@ async fn run_system(mut args: UpArgs, job: Option<Job>) -> Outcome {
     let reload = follow_hangups(&stop)?;
     let needs_files = check_files(&args, &config, &resources)?;
     let certificates = Certificates::prepare(&config, &ZONES.map(|zone| format!("{name}-{zone}")))?;
-    let own_runner = super::own_runner::start(args.runner.as_deref()).await?;
+    let own_runner = crate::cmd::shared::own_runner::start(args.runner.as_deref()).await?;
     let own_socket = own_runner.as_ref().map(|runner| runner.socket().to_owned());
     let runner_socket = own_socket.or_else(|| args.runner_socket.clone());
     if !is_job {
@@ -204,7 +208,7 @@ fn print_head(config: &UpConfig) {
 }
 
 fn restore(backup: &Path, config: &UpConfig) -> Outcome {
-    super::cluster::restore_with_warning(backup, &config.coordinator)?;
+    crate::cmd::cluster::members::restore_with_warning(backup, &config.coordinator)?;
     print_out!("restored {} into {}", backup.display(), config.data_dir.display());
     print_out!("start `up` as usual; no fault can start until you run `probity halt lift`");
     Ok(ExitCode::SUCCESS)
@@ -351,7 +355,7 @@ impl System {
             return Ok(());
         }
         screen::print(&mut api, &hints, self.args.demo, started).await;
-        crate::output::stop_waiting();
+        crate::render::output::stop_waiting();
         let mut drill_api = Api::new(&self.settings(UpConfig::FILES))?;
         let web = &self.config.coordinator.links.external_url;
         let drill = first_tests::drill(&mut drill_api, &added, &hints, web);

@@ -5,7 +5,7 @@ use probity_proto::ResourceKind;
 
 use super::vocabulary::{commands_like, is_noun, is_typo, is_verb, noun_like, verbs_like};
 use crate::client::alert_sources;
-use crate::kind::Kind;
+use crate::client::kind::Kind;
 
 type Words = Vec<String>;
 

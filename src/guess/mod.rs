@@ -15,7 +15,7 @@ use probity_proto::text::shell_word;
 use probity_proto::units::parse_duration;
 
 use crate::args::{Cli, Command, HistoryArgs, NameArgs, PauseArgs, SilenceArgs};
-use crate::kind::Kind;
+use crate::client::kind::Kind;
 
 /// The number of arguments that one suggestion may correct.
 const REPAIRS_MAX: usize = 3;

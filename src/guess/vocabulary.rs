@@ -1,6 +1,6 @@
 //! The words of other tools, each with the words of Probity that can mean the same.
 
-use crate::kind::Kind;
+use crate::client::kind::Kind;
 
 /// Words separated by spaces, and their translations in the order in which they are tried.
 type Synonyms = &'static [(&'static str, &'static [&'static str])];

@@ -6,11 +6,11 @@ use probity_api::{Answer, BudgetPart, BudgetPartKind, BudgetUse, List, Object, S
 use probity_proto::percent;
 use serde_json::Value;
 
-use super::words::{amount, data_note, warning, window};
-use crate::api::parse;
 use crate::args::Format;
-use crate::cells::{date_time, duration, optional, percent};
-use crate::output::{Line, Table, print_error, print_result};
+use crate::client::api::parse;
+use crate::render::cells::{date_time, duration, optional, percent};
+use crate::render::output::{Line, Table, print_error, print_result};
+use crate::render::slo_words::{amount, data_note, warning, window};
 use crate::{Outcome, exit};
 
 /// The gate does not trust a coordinator whose state is older than this, as `--stale` can give.

@@ -8,12 +8,12 @@ use probity_proto::percent;
 use probity_proto::units::decimal;
 use serde_json::Value;
 
-use super::words::{amount, target};
 use crate::Outcome;
-use crate::api::{parse, print_answer};
 use crate::args::{Format, Output};
-use crate::cells::{cell, optional};
-use crate::output::{Line, Table, print_lines};
+use crate::client::api::{parse, print_answer};
+use crate::render::cells::{cell, optional};
+use crate::render::output::{Line, Table, print_lines};
+use crate::render::slo_words::{amount, target};
 
 /// A column: its header, and how to make the cell of one period of an objective.
 type Column = (&'static str, fn(&Object<Compliance>, &PeriodResult) -> String);

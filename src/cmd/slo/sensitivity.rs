@@ -2,8 +2,8 @@
 
 use probity_api::{List, Object, OutageSensitivity, Sensitivity, Slo, SloUnit};
 
-use crate::cells::{duration, optional, percent};
-use crate::output::{Column, Line, Table};
+use crate::render::cells::{duration, optional, percent};
+use crate::render::output::{Column, Line, Table};
 
 const COLUMNS: &[Column<OutageSensitivity>] = &[
     ("LENGTH", |o| duration(o.length_seconds)),

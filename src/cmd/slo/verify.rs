@@ -5,10 +5,10 @@ use std::process::ExitCode;
 use probity_api::{List, Object, SloUnit, Tally, Verification, VerificationResult};
 use serde_json::Value;
 
-use crate::api::parse;
 use crate::args::Format;
-use crate::cells::date_time;
-use crate::output::{Line, Table, print_result};
+use crate::client::api::parse;
+use crate::render::cells::date_time;
+use crate::render::output::{Line, Table, print_result};
 use crate::{Outcome, exit};
 
 pub(super) fn show(value: &Value, format: Format) -> Outcome {

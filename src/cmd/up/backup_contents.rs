@@ -12,7 +12,7 @@ use probity_coordinator::config::UpConfig;
 
 use super::certificates::ADMIN;
 use crate::args::UpArgs;
-use crate::local_up::LocalBackup;
+use crate::client::local_up::LocalBackup;
 
 /// The flags with a value that have no key in the configuration file.
 const KEPT_FLAGS: [&str; 6] =

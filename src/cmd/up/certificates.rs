@@ -19,9 +19,9 @@ use probity_rpc::{enrol, renewal};
 use probity_server::beat;
 use rustls::pki_types::DnsName;
 
-use crate::cmd::authority::Root;
-use crate::cmd::ca::Part;
-use crate::output::print_err;
+use crate::cmd::access::authority::Root;
+use crate::cmd::access::ca::Part;
+use crate::render::output::print_err;
 use crate::{Fail, exit};
 
 /// The certificate for the commands of the host's owner.

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use probity_coordinator::config::{UpConfig, UpFile, UpFlags};
 
+use super::demo::Ports;
 use super::{certificates, old_demo};
 use crate::Fail;
 use crate::args::UpArgs;
-use crate::cmd::demo::Ports;
-use crate::cmd::server;
+use crate::cmd::servers::server;
 
 /// How long the probers of `probity up` may keep good outcomes. Each report costs a sync.
 const FLUSH_INTERVAL: Duration = Duration::from_secs(5);

@@ -5,7 +5,7 @@ use probity_proto::v1::ResourceKey;
 use probity_rpc::v1::DeleteRequest;
 
 use crate::Fail;
-use crate::api::{Api, request_id};
+use crate::client::api::{Api, request_id};
 
 /// Deletes a resource, and keeps its history. Fails if another resource needs it.
 pub(super) async fn delete(api: &mut Api, kind: ResourceKind, name: &str) -> Result<(), Fail> {

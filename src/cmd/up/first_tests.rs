@@ -12,10 +12,10 @@ use probity_rpc::v1::{StartDrillRequest, TestReceiverReply, TestReceiverRequest}
 use super::deletion::delete;
 use super::screen::{CommandHints, ROWS_MAX};
 use crate::Fail;
-use crate::api::{Api, request_id};
-use crate::cmd::add::{Added, AddedReceiver};
-use crate::cmd::drill;
-use crate::output::{print_err, print_out};
+use crate::client::api::{Api, request_id};
+use crate::cmd::chaos::drill;
+use crate::cmd::probes::add::{Added, AddedReceiver};
+use crate::render::output::{print_err, print_out};
 
 const DRILL_TIMEOUT: Duration = Duration::from_secs(300);
 

@@ -9,11 +9,11 @@ use clap::{Args, FromArgMatches};
 use probity_proto::ResourceKind;
 use probity_rpc::v1::ApplyReply;
 
-use crate::api::{Api, request_id};
 use crate::args::{GameDayRunArgs, Global, Output, UpArgs};
-use crate::cmd::gameday;
-use crate::cmd::junit::{Case, CaseResult, Suite};
-use crate::output::print_text;
+use crate::client::api::{Api, request_id};
+use crate::cmd::chaos::gameday;
+use crate::render::junit::{Case, CaseResult, Suite};
+use crate::render::output::print_text;
 use crate::{Fail, Outcome, exit};
 
 pub(crate) enum Goal {

@@ -18,9 +18,9 @@ use serde::de::IgnoredAny;
 
 use super::screen::{CommandHints, ROWS_MAX};
 use crate::Fail;
-use crate::api::{Api, encode, request_id};
-use crate::cmd::ca::write;
-use crate::output::{print_err, print_out};
+use crate::client::api::{Api, encode, request_id};
+use crate::cmd::access::ca::write;
+use crate::render::output::{print_err, print_out};
 
 /// The kind, the namespace and the name of a resource.
 type Key = [String; 3];
@@ -148,7 +148,7 @@ async fn prune(api: &mut Api, left: &mut Entries) -> Result<(), Fail> {
     for key in reply.changes.iter().filter_map(|change| change.key.as_ref()).take(ROWS_MAX) {
         print_out!("  {}/{} deleted", key.kind.to_ascii_lowercase(), key.name);
     }
-    crate::cmd::apply::print_notes(&reply);
+    crate::cmd::shared::apply::print_notes(&reply);
     left.retain(|_, created| created.is_none());
     Ok(())
 }

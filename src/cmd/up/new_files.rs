@@ -7,9 +7,9 @@ use probity_coordinator::config::UpConfig;
 use super::left_over::AppliedList;
 use crate::Fail;
 use crate::args::UpArgs;
-use crate::cmd::add::stored::{self, Stored};
-use crate::cmd::add::{self, Added, Surroundings};
-use crate::output::{print_err, print_lines};
+use crate::cmd::probes::add::stored::{self, Stored};
+use crate::cmd::probes::add::{self, Added, Surroundings};
+use crate::render::output::{print_err, print_lines};
 
 /// Writes the files, and adds their directory to those that `up` follows.
 pub(super) async fn add(args: &mut UpArgs, config: &UpConfig) -> Result<Added, Fail> {

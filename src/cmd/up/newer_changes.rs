@@ -24,8 +24,9 @@ use probity_resources::{Parsed, current_form, owned_slo};
 use serde::{Deserialize, Serialize};
 
 use crate::Fail;
-use crate::cmd::{add, ca};
-use crate::output::print_err;
+use crate::cmd::access::ca;
+use crate::cmd::probes::add;
+use crate::render::output::print_err;
 
 const FILE: &str = "applied-hashes.json";
 const NAMED_MAX: usize = 10;

@@ -11,10 +11,11 @@ use serde_json::Value;
 
 use super::deletion::delete;
 use super::resources::Resources;
-use crate::api::Api;
 use crate::args::UpArgs;
-use crate::cmd::{apply, ca};
-use crate::output::{print_err, print_out};
+use crate::client::api::Api;
+use crate::cmd::access::ca;
+use crate::cmd::shared::apply;
+use crate::render::output::{print_err, print_out};
 
 /// The resources of the demo in each release, those that use others first. The text is a part of
 /// the `spec` as JSON, which tells the resource from a user's own with the same name.

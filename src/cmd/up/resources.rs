@@ -18,12 +18,13 @@ use super::left_over::AppliedList;
 use super::newer_changes::{NewerChanges, names};
 use super::screen::{CommandHints, ROWS_MAX};
 use super::taken_names;
-use crate::api::{Api, request_id};
 use crate::args::UpArgs;
-use crate::cmd::add::requests::Requests;
-use crate::cmd::{add, apply, files, parameters};
-use crate::local_up::LocalFiles;
-use crate::output::{print_err, print_out};
+use crate::client::api::{Api, request_id};
+use crate::client::local_up::LocalFiles;
+use crate::cmd::probes::add;
+use crate::cmd::probes::add::requests::Requests;
+use crate::cmd::shared::{apply, files, parameters};
+use crate::render::output::{print_err, print_out};
 use crate::{Fail, exit};
 
 /// Files must stay the same for this long, so that a copy or a checkout can finish.

@@ -7,12 +7,14 @@ use std::time::{Duration, Instant};
 use probity_api::{AlertState, List, Object, Outcome, Probe, Slo, Verdict};
 use probity_proto::v1::Reason;
 
-use crate::api::{Api, parse};
-use crate::cells::{decimal, joined, seconds};
-use crate::cmd::{describe, get, slo, tables};
-use crate::kind::Kind;
-use crate::output::{invoked, print_lines};
-use crate::settings::{SERVER, Settings};
+use crate::client::api::{Api, parse};
+use crate::client::kind::Kind;
+use crate::client::settings::{SERVER, Settings};
+use crate::cmd::resources::{describe, get};
+use crate::cmd::slo;
+use crate::render::cells::{decimal, joined, seconds};
+use crate::render::output::{invoked, print_lines};
+use crate::render::tables;
 
 /// More rows than this do not fit a terminal.
 pub(super) const ROWS_MAX: usize = 20;

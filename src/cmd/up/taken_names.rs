@@ -14,8 +14,9 @@ use probity_rpc::v1::SourceFile;
 
 use crate::Fail;
 use crate::args::UpArgs;
-use crate::cmd::add::stored::{KINDS, LIST, Stored};
-use crate::cmd::{apply, ca};
+use crate::cmd::access::ca;
+use crate::cmd::probes::add::stored::{KINDS, LIST, Stored};
+use crate::cmd::shared::apply;
 
 async fn read_resources(node: &Node) -> Result<Vec<Resource>, Fail> {
     let mut all = Vec::new();

@@ -7,7 +7,7 @@ use probity_api::Status;
 use probity_coordinator::Node;
 
 use crate::Fail;
-use crate::api::Api;
+use crate::client::api::Api;
 
 /// How long `up` waits for the probers to join.
 const PROBERS_TIMEOUT: Duration = Duration::from_secs(15);

@@ -33,7 +33,7 @@ fn assert_ends(dir: &Path, args: &[&str], running: &str, kind: &str) {
     let code = wait_for("the server to end", || server.ended());
     let log = server.log();
     assert_eq!(code, PANIC_EXIT_CODE, "{} {kind}: {log}", args[0]);
-    for part in ["panicked at src/cmd/test_panic.rs:", "wanted by a test", "exit code 70"] {
+    for part in ["panicked at src/cmd/servers/test_panic.rs:", "wanted by a test", "exit code 70"] {
         assert!(log.contains(part), "{} {kind}: {part:?} is not in {log}", args[0]);
     }
 }

@@ -1,5 +1,5 @@
 //! Holds the order of the modules in `coordinator/src/` and `prober/src/`. Each one uses only those
-//! after it in its crate's list, so they form no circle.
+//! after it in its crate's list, so they form no circle. Also keeps the groups of `src/cmd/` apart.
 
 use std::collections::BTreeSet;
 
@@ -13,6 +13,21 @@ const COORDINATOR: &str = "lib fuzz start web grpc drafts game_days leader membe
 const PROBER: &str = "lib fuzz driver runs config oneshot blackbox copies second_look selfcheck \
     kinds telemetry net run tls secrets connection store error failure cache";
 const CRATES: [(&str, &str); 2] = [("coordinator/src/", COORDINATOR), ("prober/src/", PROBER)];
+
+/// The files of `src/cmd/` that are used outside their group, each with the folders that use it.
+/// This list may only shrink.
+const USED_ACROSS_GROUPS: &[(&str, &str)] = &[
+    ("access/authority.rs", "cluster"),
+    ("access/ca.rs", "cluster probes resources servers"),
+    ("alerts/incident.rs", "resources"),
+    ("alerts/silence.rs", "resources"),
+    ("chaos/gameday.rs", "resources"),
+    ("cluster/members.rs", "render"),
+    ("resources/get.rs", "access alerts"),
+    ("servers/server.rs", "chaos client cluster"),
+    ("slo.rs", "resources"),
+    ("up/newer_changes.rs", "cluster resources"),
+];
 
 fn module_of<'f>(file: &'f str, folder: &str) -> Option<&'f str> {
     file.strip_prefix(folder)?.split(['/', '.']).next()
@@ -42,4 +57,36 @@ fn modules_use_only_lower_levels() {
         uses.retain(|(file, _, used)| depth(used) < depth(file));
         assert_eq!(uses, [], "move the used item down; levels: {levels}");
     }
+}
+
+/// The group of commands that has this file of `src/`, or else its top module. All files of
+/// arguments count as `args`, because they form one parser.
+fn group_of(file: &str) -> &str {
+    if file.split(['/', '.']).any(|name| name == "args" || name.ends_with("_args")) {
+        return "args";
+    }
+    module_of(file, "src/cmd/").or_else(|| module_of(file, "src/")).expect("a file of src/")
+}
+
+#[test]
+fn commands_are_used_only_within_their_group() {
+    let uses = imports::all_uses(&texts(), "src/");
+    let mut found = BTreeSet::new();
+    for (file, _, used) in &uses {
+        let Some(command) = used.strip_prefix("src/cmd/") else { continue };
+        let (user, owner) = (group_of(file), group_of(used));
+        let runs_commands = ["lib", "mod", "up"].contains(&user);
+        if user != owner && !runs_commands && !["args", "shared"].contains(&owner) {
+            found.insert((command, user));
+        }
+    }
+    let listed: BTreeSet<(&str, &str)> = USED_ACROSS_GROUPS
+        .iter()
+        .flat_map(|(file, users)| users.split(' ').map(|user| (*file, user)))
+        .collect();
+
+    let (new, gone) = (&found - &listed, &listed - &found);
+
+    assert!(new.is_empty(), "move the used item to cmd/shared/, client/ or render/: {new:?}");
+    assert!(gone.is_empty(), "remove from USED_ACROSS_GROUPS: {gone:?}");
 }

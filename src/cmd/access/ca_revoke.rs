@@ -1,0 +1,161 @@
+//! The command `ca revoke`: ends the access of a name, a certificate, a token or an invitation.
+//!
+//! The command sends only the id of a pasted token, because a server up to 0.5.0 would store the
+//! secret. After the revocation, it warns about an unknown name and about access that remains.
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use probity_api::{Audit, Object, Token, TokenUse};
+use probity_core::invitations::WITH_PROBERS;
+use probity_core::{token_text, tokens};
+use probity_rpc::v1::RevokeRequest;
+use probity_rpc::v1::access_client::AccessClient;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use tokio::time::timeout;
+
+use crate::args::CaRevokeArgs;
+use crate::client::api::{Api, items, parse, request_id};
+use crate::client::kind::Kind;
+use crate::render::output::{print_err, print_out};
+use crate::{Fail, Outcome};
+
+/// The time limit of the reads after a revocation, which may have cost the cluster its quorum.
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
+
+pub(crate) async fn revoke(api: &mut Api, args: CaRevokeArgs) -> Outcome {
+    let pasted_id = find_pasted_id(api, &args.what).await?;
+    let kind = match (args.serial, args.name) {
+        _ if args.with_probers => WITH_PROBERS,
+        _ if pasted_id.is_some() => "",
+        (true, _) => "serial",
+        (_, true) => "name",
+        _ => "",
+    };
+    let what = pasted_id.unwrap_or(args.what);
+    let reason = token_text::redact(&args.reason);
+    match send(api, &what, kind, &reason).await?.as_str() {
+        "token" => {
+            follow_up_token(api, &what, &reason).await?;
+            print_out!("token {what} is revoked");
+        }
+        WITH_PROBERS => {
+            follow_up_token(api, &what, &reason).await?;
+            print_out!("invitation {what} is revoked, and its probers");
+        }
+        "serial" => {
+            print_out!("certificate {what} is revoked, and all certificates that it issued")
+        }
+        _ => {
+            print_out!(
+                "all existing certificates of {what:?} are revoked, and its login tokens; a new \
+                 token restores access"
+            );
+            // These reads fail if the caller has revoked their own name.
+            let _ = timeout(READ_TIMEOUT, warn_about_name(api, &what)).await;
+        }
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Sends one revocation, and returns the kind of the revoked object.
+async fn send(api: &mut Api, what: &str, kind: &str, reason: &str) -> Result<String, Fail> {
+    let message = RevokeRequest {
+        request_id: request_id(),
+        what: what.to_owned(),
+        reason: reason.to_owned(),
+        kind: kind.to_owned(),
+    };
+    let reply = api
+        .operator
+        .call_via(async |via| AccessClient::new(via).revoke(message.clone()).await)
+        .await
+        .map_err(|s| api.fail(&s))?;
+    Ok(reply.kind)
+}
+
+async fn list<T: DeserializeOwned>(api: &mut Api, kind: Kind) -> Result<Vec<Object<T>>, Fail> {
+    items(&api.read(&format!("/api/v1/{}", kind.plural())).await?).iter().map(parse).collect()
+}
+
+/// Returns the id of the token in `text`, or `None` if `text` does not contain a token.
+async fn find_pasted_id(api: &mut Api, text: &str) -> Result<Option<String>, Fail> {
+    let id = match Vec::from_iter(token_text::find(text))[..] {
+        [] => return Ok(None),
+        [pasted] => pasted.id(),
+        _ => return Err(Fail::no("nothing was revoked: give one token at a time")),
+    };
+    let stored = list::<Token>(api, Kind::Token).await?;
+    if !stored.iter().any(|token| id == Some(token.metadata.name.as_str())) {
+        return Err(Fail::no(
+            "nothing was revoked: the cluster does not know this token (`probity get tokens` lists \
+             the ids)",
+        ));
+    }
+    Ok(id.map(str::to_owned))
+}
+
+/// Warns about the certificates that a revoked token has issued. Also revokes the other token of a
+/// `cluster grow` line, which a server of 0.5.0 leaves valid.
+async fn follow_up_token(api: &mut Api, id: &str, reason: &str) -> Result<(), Fail> {
+    // This read fails if the caller has revoked their own token.
+    let Ok(Ok(stored)) = timeout(READ_TIMEOUT, list::<Token>(api, Kind::Token)).await else {
+        return Ok(());
+    };
+    let ids = [id.to_owned(), tokens::paired_id(id)];
+    for token in stored.iter().filter(|token| ids.contains(&token.metadata.name)) {
+        let id = &token.metadata.name;
+        if token.status.revoked_at.is_none() {
+            send(api, id, "", reason).await?;
+        }
+        let remedy = match &token.status.invitation {
+            Some(terms) if terms.probers_revoked => continue,
+            Some(_) => format!("{id} --with-probers"),
+            None => token.status.holder.clone(),
+        };
+        if token.status.used_at.is_some() {
+            print_err!(
+                "warning: token {id} was already used, and this does not revoke its certificates: \
+                 `probity ca revoke {remedy}` does"
+            );
+        }
+    }
+    Ok(())
+}
+
+/// Warns if a revoked name still has valid tokens, or is probably mistyped.
+async fn warn_about_name(api: &mut Api, name: &str) -> Result<(), Fail> {
+    let stored = list::<Token>(api, Kind::Token).await?;
+    // The holder of an invitation is a zone.
+    let is_own = |token: &Token| token.holder == name && token.invitation.is_none();
+    let own = Vec::from_iter(stored.iter().filter(|token| is_own(&token.status)));
+    for token in own.iter().filter(|token| outlives_its_name(&token.status)) {
+        let id = &token.metadata.name;
+        print_err!("warning: a token of {name:?} stays valid: `probity ca revoke {id}` revokes it");
+    }
+    if own.is_empty() && !is_known(api, name).await? {
+        print_err!(
+            "warning: the cluster knows no token, prober, coordinator or user {name:?}, and has \
+             revoked it as a name: check the spelling (`probity get tokens` lists the ids)"
+        );
+    }
+    Ok(())
+}
+
+fn outlives_its_name(token: &Token) -> bool {
+    token.r#use != TokenUse::Login
+        && token.revoked_at.is_none()
+        && token.used_at.is_none()
+        && token.expires_at.is_none_or(|at| at > jiff::Timestamp::now())
+}
+
+/// Whether a prober, a member or the actor of an audit record has this name.
+async fn is_known(api: &mut Api, name: &str) -> Result<bool, Fail> {
+    for kind in [Kind::Prober, Kind::Member] {
+        if list::<Value>(api, kind).await?.iter().any(|object| object.metadata.name == name) {
+            return Ok(true);
+        }
+    }
+    Ok(list::<Audit>(api, Kind::Audit).await?.iter().any(|record| record.status.actor == name))
+}

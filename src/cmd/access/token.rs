@@ -1,0 +1,112 @@
+//! The command `token`: creates, lists and revokes the tokens of users and programs. The roles
+//! decide the type of a token, so a viewer's token can never do more than read.
+
+use probity_api::{List, Object, Token, TokenUse};
+use probity_core::token_text;
+
+use super::{ca, ca_revoke};
+use crate::args::{CaRevokeArgs, CaTokenArgs, Format, TokenCommand};
+use crate::client::api::Api;
+use crate::client::kind::Kind;
+use crate::client::names::Query;
+use crate::client::settings::Settings;
+use crate::cmd::resources::get;
+use crate::render::output::print_err;
+use crate::{Fail, Outcome};
+
+pub(crate) async fn run(
+    api: &mut Api,
+    settings: &Settings,
+    command: TokenCommand,
+    format: Format,
+) -> Outcome {
+    match command {
+        TokenCommand::Create { name, role, valid } => {
+            if api.namespace_given {
+                for wide in role.iter().filter(|role| !role.contains(':')) {
+                    let narrow = format!("--role {wide}:{}", api.namespace);
+                    print_err!("note: {wide} applies to all namespaces, unlike `{narrow}`");
+                }
+            }
+            let args = CaTokenArgs { valid: Some(valid), ..choose_type(&name, &role) };
+            ca::token(api, settings, args, format).await
+        }
+        TokenCommand::List => get::plain(api, Kind::Token, format).await,
+        TokenCommand::Revoke { token, reason } => {
+            let mut what = token;
+            if Vec::from_iter(token_text::find(&what)).is_empty() {
+                what = find_id(&api.get::<List<Token>>("/api/v1/tokens").await?.items, &what)?;
+            }
+            let args = CaRevokeArgs { what, reason, ..CaRevokeArgs::default() };
+            ca_revoke::revoke(api, args).await
+        }
+    }
+}
+
+fn choose_type(name: &str, roles: &[String]) -> CaTokenArgs {
+    let owner = Some(format!("{name}={}", roles.join(",")));
+    let has_only = |wanted: &str| roles.iter().all(|role| role.split(':').next() == Some(wanted));
+    if has_only("viewer") {
+        CaTokenArgs { read: owner, ..CaTokenArgs::default() }
+    } else if has_only("annotator") {
+        CaTokenArgs { annotate: owner, ..CaTokenArgs::default() }
+    } else {
+        CaTokenArgs { login: owner, ..CaTokenArgs::default() }
+    }
+}
+
+/// Finds a token by its id, or the only valid token of an owner.
+fn find_id(tokens: &[Object<Token>], text: &str) -> Result<String, Fail> {
+    let mut ids = Query::new(text, &[Kind::Token]).readings("").into_iter().map(|id| id.name);
+    if let Some(id) = ids.find(|id| tokens.iter().any(|token| token.metadata.name == *id)) {
+        return Ok(id);
+    }
+    let owned = tokens.iter().filter(|t| t.status.holder == text && is_valid(&t.status));
+    let ids = Vec::from_iter(owned.map(|token| token.metadata.name.as_str()));
+    match ids.as_slice() {
+        // The text may be a part of a secret, so the error does not repeat it.
+        [] => Err(Fail::no("no valid token has this id or owner: see `probity token list`")),
+        [id] => Ok((*id).to_owned()),
+        several => Err(Fail::misuse(format!(
+            "{text} has several tokens; use one of:\n  probity token revoke {}",
+            several.join("\n  probity token revoke ")
+        ))),
+    }
+}
+
+fn is_valid(token: &Token) -> bool {
+    let is_spent =
+        token.r#use == TokenUse::Enrol && token.used_at.is_some() && token.invitation.is_none();
+    !is_spent
+        && token.revoked_at.is_none()
+        && token.expires_at.is_none_or(|at| at > jiff::Timestamp::now())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn roles_decide_the_type_of_a_token() {
+        let of =
+            |roles: &str| choose_type("a", &Vec::from_iter(roles.split(',').map(String::from)));
+
+        assert_eq!(of("viewer:shop").read.as_deref(), Some("a=viewer:shop"));
+        assert_eq!(of("annotator").annotate.as_deref(), Some("a=annotator"));
+        assert_eq!(of("viewer,operator:shop").login.as_deref(), Some("a=viewer,operator:shop"));
+    }
+
+    #[test]
+    fn owner_names_a_token_only_if_it_is_the_only_one() {
+        let tokens = [("t-1", "anna"), ("t-2", "ci"), ("t-3", "ci")].map(|(id, holder)| Object {
+            metadata: probity_api::Metadata { name: id.to_owned(), ..Default::default() },
+            status: Token { holder: holder.to_owned(), ..Token::default() },
+            ..Object::default()
+        });
+        for (text, id) in
+            [("anna", Some("t-1")), ("Token/t-2", Some("t-2")), ("ci", None), ("bob", None)]
+        {
+            assert_eq!(find_id(&tokens, text).ok().as_deref(), id, "{text}");
+        }
+    }
+}

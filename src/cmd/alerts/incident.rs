@@ -1,0 +1,163 @@
+//! The command `incident`: lists, shows, acknowledges and silences incidents, and adds notes.
+
+use std::process::ExitCode;
+
+use probity_api::{Episode, Incident, IncidentEvent, Object, Outage, OutageState};
+use probity_rpc::v1::{AcknowledgeAlertRequest, AnnotateRequest};
+use serde_json::{Value, json};
+
+use super::silence;
+use crate::args::{Format, IncidentCommand, SilenceArgs};
+use crate::client::api::{Api, parse, print_answer, request_id};
+use crate::client::kind::Kind;
+use crate::cmd::resources::get;
+use crate::cmd::shared::why;
+use crate::render::alert_cells::{held_by, outage_length};
+use crate::render::cells::{ago, cell, date_time, joined};
+use crate::render::output::{Column, Line, Table, print_result};
+use crate::{Fail, Outcome};
+
+const ALERT_COLUMNS: &[Column<Object<Episode>>] = &[
+    ("ALERT", |e| format!("{}/{}", e.status.slo, e.status.rule)),
+    ("NAMESPACE", |e| cell(&e.metadata.namespace)),
+    ("SEVERITY", |e| cell(&e.status.severity)),
+    ("STATE", |e| cell(e.status.shown_state())),
+    ("FIRED", |e| ago(e.status.fired_at)),
+    ("NOTIFIED", |e| {
+        let notified = e.status.receivers.iter().filter(|d| d.delivered_at.is_some());
+        cell(joined(notified.map(|delivery| delivery.receiver.clone()), ", "))
+    }),
+];
+
+const EVENT_COLUMNS: &[Column<IncidentEvent>] =
+    &[("AT", |e| date_time(e.at)), ("WHAT HAPPENED", |e| cell(&e.text))];
+
+pub(crate) async fn run(api: &mut Api, command: IncidentCommand, format: Format) -> Outcome {
+    match command {
+        IncidentCommand::List(args) => {
+            return get::list(api, Kind::Incident, format, args.all_namespaces).await;
+        }
+        IncidentCommand::Show { number } => {
+            let value = read(api, number).await?;
+            let mut described = Vec::new();
+            if matches!(format, Format::Table | Format::Wide) {
+                described = describe(api, &parse(&value)?).await?;
+            }
+            print_result(format, &value, || described);
+        }
+        IncidentCommand::Ack { number, reason, undo } => {
+            let request = AcknowledgeAlertRequest {
+                request_id: request_id(),
+                namespace: api.namespace.clone(),
+                alert: String::new(),
+                incident: number,
+                reason,
+                undo,
+            };
+            api.call(async |mut c| c.acknowledge_alert(request.clone()).await).await?;
+            let say = |incident: &Object<Incident>| vec![after_ack(&request, incident).into()];
+            print_answer(format, &read(api, number).await?, say)?;
+        }
+        IncidentCommand::Silence { number, duration, reason } => {
+            let args = SilenceArgs {
+                alert: None,
+                name: None,
+                target: None,
+                labels: None,
+                duration,
+                reason,
+            };
+            return silence::add_for(api, number, args, format).await;
+        }
+        IncidentCommand::Note { number, text } => {
+            let request = AnnotateRequest {
+                request_id: request_id(),
+                namespace: api.namespace.clone(),
+                subject: format!("Incident/{number}"),
+                text,
+                ..AnnotateRequest::default()
+            };
+            let reply = api.call(async |mut c| c.annotate(request.clone()).await).await?;
+            let value = json!({"name": reply.name, "namespace": reply.namespace});
+            print_result(format, &value, || vec![format!("note added to incident {number}")]);
+        }
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+async fn read(api: &mut Api, number: u64) -> Result<Value, Fail> {
+    api.read(&api.item_path(Kind::Incident, &number.to_string())).await
+}
+
+fn after_ack(asked: &AcknowledgeAlertRequest, incident: &Object<Incident>) -> String {
+    let (number, namespace) = (incident.status.number, &incident.metadata.namespace);
+    if *namespace != asked.namespace {
+        let (verb, flag) = if asked.undo { ("un", " --undo") } else { ("", "") };
+        return format!(
+            "{verb}acknowledged the alerts of namespace {}; for the whole incident: `probity \
+             ack incident/{number} -n {namespace}{flag}`",
+            asked.namespace
+        );
+    }
+    if asked.undo {
+        return format!("incident {number} is no longer acknowledged");
+    }
+    if incident.status.acknowledged.is_none() {
+        return format!(
+            "acknowledged incident {number}, except the alerts that no message has named yet: see \
+             `probity describe incident/{number} -n {namespace}`"
+        );
+    }
+    format!("acknowledged incident {number}: {}", incident.status.headline)
+}
+
+/// When an outage began, and how long it lasted.
+fn period(outage: &Outage) -> String {
+    let (start, length) = (date_time(outage.started_at), outage_length(outage));
+    match outage.state {
+        OutageState::Failing => format!("since {start}, {length} so far"),
+        OutageState::Recovered | OutageState::Ended => format!("from {start}, {length}"),
+        OutageState::Unknown if outage.recovered_at.is_some() => {
+            format!("from {start}, {length}; newer data is missing")
+        }
+        OutageState::Unknown | OutageState::Other(_) => {
+            format!("since {start}, at least {length}; newer data is missing")
+        }
+    }
+}
+
+/// The state of an incident, why it paged, its alerts and its timeline.
+pub(crate) async fn describe(
+    api: &mut Api,
+    incident: &Object<Incident>,
+) -> Result<Vec<Line>, Fail> {
+    let (status, namespace) = (&incident.status, &incident.metadata.namespace);
+    let number = status.number;
+    let mut facts = vec![format!("state: {}, severity {}", status.state, status.severity)];
+    facts.extend(status.outage.iter().map(|whole| format!("outage: {}", period(whole))));
+    facts.extend(status.probe_outages.iter().map(|(of, own)| format!("  {of}: {}", period(own))));
+    match &status.acknowledged {
+        Some(a) => facts.push(format!("acknowledged: by {}, {}", a.by, ago(a.at))),
+        None if status.open_alert_count == 0 => {}
+        None => {
+            facts.push(format!("not acknowledged: `probity ack incident/{number} -n {namespace}`"))
+        }
+    }
+    if !status.held_by.is_empty() {
+        facts.push(format!("held back by {}", held_by(&status.held_by)));
+    }
+    let mut lines = vec![Line::from(format!("incident {number}: {}", status.headline))];
+    lines.extend(facts.into_iter().map(|fact| Line::from(fact).indented()));
+    lines.push(Line::default());
+    if let Some(block) = why::of_incident(api, status).await? {
+        lines.extend(why::lines(&block));
+        lines.push(Line::default());
+    }
+    lines.extend(Table::of(ALERT_COLUMNS, &status.alerts).lines().into_iter().map(Line::trimmed));
+    if status.alert_count > status.alerts.len() {
+        lines.push(format!("and {} more", status.alert_count - status.alerts.len()).into());
+    }
+    lines.push(Line::default());
+    lines.extend(Table::of(EVENT_COLUMNS, &status.timeline).lines().into_iter().map(Line::trimmed));
+    Ok(lines)
+}

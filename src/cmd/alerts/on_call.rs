@@ -1,0 +1,141 @@
+//! The commands `ack` and `silence`. Both take the name of an incident, of an alert, or of an
+//! object that has alerts.
+
+use std::collections::BTreeSet;
+use std::process::ExitCode;
+
+use probity_api::{Episode, List, Object, Silence};
+use serde_json::json;
+
+use super::{incident, silence};
+use crate::args::{AckArgs, Format, IncidentCommand, SilenceArgs};
+use crate::client::alert_sources::{KINDS, Sources};
+use crate::client::api::{Api, parse, print_answer};
+use crate::client::kind::Kind;
+use crate::client::lookup;
+use crate::client::names::{Name, Query};
+use crate::render::output::{print_lines, print_result};
+use crate::{Fail, Outcome, exit};
+
+pub(crate) async fn ack(api: &mut Api, args: AckArgs, format: Format) -> Outcome {
+    let name = lookup::find(api, &args.name.query(&KINDS)?).await?;
+    let AckArgs { reason, undo, .. } = args;
+    if let Some(number) = find_incident(api, &name).await? {
+        return incident::run(api, IncidentCommand::Ack { number, reason, undo }, format).await;
+    }
+    let mut names = vec![name.name.clone()];
+    if name.kind != Kind::Alert {
+        let mut alerts = Sources::of(api, &name).await?.read_alerts(api).await?;
+        alerts.retain(|alert| !undo || alert.status.acknowledged.is_some());
+        alerts.sort_by_key(|alert| alert.status.acknowledged.is_some());
+        // One request covers a whole incident.
+        let mut incidents = BTreeSet::new();
+        alerts.retain(|alert| alert.status.incident.is_some_and(|number| incidents.insert(number)));
+        names = alerts.into_iter().map(|alert| alert.metadata.name).collect();
+    }
+    if names.is_empty() {
+        let state = if undo { "acknowledged" } else { "firing" };
+        let shown = name.with_target();
+        return Err(Fail::no(format!(
+            "{shown} has no {state} alert: see `probity describe {name}`"
+        )));
+    }
+    let mut lines = Vec::new();
+    for alert in &names {
+        lines.push(silence::acknowledge(api, alert.clone(), reason.clone(), undo).await?);
+    }
+    print_result(format, &json!({"namespace": name.namespace, "alerts": names}), || lines);
+    Ok(ExitCode::SUCCESS)
+}
+
+pub(crate) async fn silence(api: &mut Api, args: SilenceArgs, format: Format) -> Outcome {
+    let mut number = None;
+    let mut target = None;
+    let mut alerts = vec![String::new()];
+    if let Some(first) = &args.alert {
+        let name = find_to_silence(api, &Query::of(first, args.name.as_deref(), &KINDS)?).await?;
+        number = find_incident(api, &name).await?;
+        if name.kind == Kind::Alert {
+            alerts = vec![name.name];
+        } else if name.target.is_some() {
+            alerts = vec![format!("probe:{}", name.name)];
+            target = name.target;
+        } else if number.is_none() {
+            alerts = Sources::of(api, &name).await?.0;
+        }
+    }
+    let mut ids = Vec::new();
+    for alert in alerts {
+        let asked = SilenceArgs { alert: Some(alert), target: target.clone(), ..args.clone() };
+        match silence::create(api, number.unwrap_or(0), asked).await {
+            Ok(id) => ids.push(id),
+            Err(fail) => {
+                silence::end(api, ids).await?;
+                return Err(fail);
+            }
+        }
+    }
+    let mut items = Vec::new();
+    for id in ids {
+        items.push(api.read(&api.item_path(Kind::Silence, &id)).await?);
+    }
+    print_answer(format, &json!({"items": items}), |list: &List<Silence>| {
+        list.items.iter().flat_map(|one| silence::lines(one, number.unwrap_or(0))).collect()
+    })?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// `alert ack`, which tries its argument as the name of an alert first.
+pub(crate) async fn ack_alert(api: &mut Api, args: AckArgs) -> Outcome {
+    let text = &args.name.first;
+    match silence::acknowledge(api, text.clone(), args.reason.clone(), args.undo).await {
+        Ok(line) => print_lines(&[line]),
+        Err(fail) => {
+            must_name_another(api, text, fail).await?;
+            return ack(api, args, Format::Table).await;
+        }
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// `alert silence`, for which a bare name means the SLO before the probe.
+pub(crate) async fn silence_alert(api: &mut Api, args: SilenceArgs, format: Format) -> Outcome {
+    if args.name.is_none() {
+        let Err(fail) = silence::add_for(api, 0, args.clone(), format).await else {
+            return Ok(ExitCode::SUCCESS);
+        };
+        must_name_another(api, args.alert.as_deref().unwrap_or_default(), fail).await?;
+    }
+    silence(api, args, format).await
+}
+
+/// Returns the coordinator's rejection of a name, unless that name has another reading.
+async fn must_name_another(api: &Api, text: &str, fail: Fail) -> Result<(), Fail> {
+    if fail.code == exit::NO
+        && let Ok(Some(name)) = lookup::try_find(&mut api.clone(), &Query::new(text, &KINDS)).await
+        && (name.kind != Kind::Alert || name.name != text)
+    {
+        return Ok(());
+    }
+    Err(fail)
+}
+
+/// A built-in alert, such as one of `prober:NAME`, is an object only while it fires. It can be
+/// silenced ahead of that, so the coordinator validates such a name.
+async fn find_to_silence(api: &mut Api, query: &Query) -> Result<Name, Fail> {
+    match lookup::find(api, query).await {
+        Err(fail) if fail.code == exit::NO && query.text.contains(':') => {
+            Ok(Name::new(Kind::Alert, &api.namespace, &query.text))
+        }
+        found => found,
+    }
+}
+
+/// The incident that a name stands for. An old episode must not stand for a later outage.
+async fn find_incident(api: &mut Api, name: &Name) -> Result<Option<u64>, Fail> {
+    if name.kind == Kind::Episode {
+        let episode: Object<Episode> = parse(&lookup::read(api, name).await?)?;
+        return Ok(Some(episode.status.incident));
+    }
+    Ok(if name.kind == Kind::Incident { name.name.parse().ok() } else { None })
+}

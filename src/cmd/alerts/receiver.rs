@@ -1,0 +1,56 @@
+//! The command `receiver test`: sends a test notification, and shows the answer of the receiver.
+
+use std::process::ExitCode;
+
+use probity_proto::receiver_kind::UNCONFIRMED;
+use probity_rpc::v1::TestReceiverRequest;
+use serde_json::json;
+
+use crate::args::Format;
+use crate::client::api::{Api, request_id};
+use crate::render::cells::seconds;
+use crate::render::output::print_result;
+use crate::{Outcome, exit};
+
+pub(crate) async fn test(api: &mut Api, name: String, format: Format) -> Outcome {
+    let request =
+        TestReceiverRequest { request_id: request_id(), namespace: api.namespace.clone(), name };
+    let reply = api.call(async |mut c| c.test_receiver(request.clone()).await).await?;
+    let took = reply.duration_us as f64 / 1e6;
+    let unconfirmed = reply.error.strip_prefix(UNCONFIRMED);
+    let value = json!({
+        "accepted": reply.accepted,
+        "unconfirmed": unconfirmed.is_some(),
+        "status": (reply.status != 0).then_some(reply.status),
+        "seconds": took,
+        "error": (!reply.error.is_empty()).then_some(&reply.error),
+    });
+    print_result(format, &value, || {
+        let (name, took) = (&request.name, seconds(took));
+        if let Some(answer) = unconfirmed {
+            return vec![
+                format!("warning: the test notification to {name} is unconfirmed: {answer}"),
+                "the service usually answers otherwise: check there that it arrived".to_owned(),
+            ];
+        }
+        let mut lines = match reply.accepted {
+            true => vec![format!(
+                "{name} accepted the test notification after {took} (status {})",
+                reply.status
+            )],
+            false => vec![format!("{name} did not accept the test notification, after {took}")],
+        };
+        if reply.accepted && reply.status == 202 {
+            lines.push(
+                "it processes the notification later: check there that it arrived".to_owned(),
+            );
+        }
+        if !reply.error.is_empty() {
+            let whose =
+                if reply.accepted { "but some replicas or recipients did not: " } else { "" };
+            lines.push(format!("{whose}{}", reply.error));
+        }
+        lines
+    });
+    Ok(if reply.accepted { ExitCode::SUCCESS } else { ExitCode::from(exit::NO) })
+}

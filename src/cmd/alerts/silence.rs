@@ -1,0 +1,103 @@
+//! Sends the requests that create and end silences, and that acknowledge alerts.
+
+use std::process::ExitCode;
+
+use probity_api::{Object, Silence};
+use probity_proto::units;
+use probity_rpc::v1::{
+    AcknowledgeAlertRequest, EndSilenceRequest, SilenceAlertsReply, SilenceAlertsRequest,
+};
+
+use crate::args::{Format, SilenceArgs};
+use crate::client::api::{Api, print_answer, request_id};
+use crate::client::kind::Kind;
+use crate::render::cells::{pairs, remaining};
+use crate::render::output::{Line, print_error, print_out};
+use crate::{Fail, Outcome};
+
+/// Silences the incident with this number, or with 0 the alerts that `args` select.
+pub(crate) async fn add_for(
+    api: &mut Api,
+    incident: u64,
+    args: SilenceArgs,
+    format: Format,
+) -> Outcome {
+    let id = create(api, incident, args).await?;
+    let silence = api.read(&api.item_path(Kind::Silence, &id)).await?;
+    print_answer(format, &silence, |silence| lines(silence, incident))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Like [`add_for`], but only returns the id.
+pub(crate) async fn create(
+    api: &mut Api,
+    incident: u64,
+    args: SilenceArgs,
+) -> Result<String, Fail> {
+    let duration_us = units::parse_duration(&args.duration)
+        .map_err(|message| Fail::misuse(format!("--for: {message}")))?;
+    let labels = args.labels.as_deref().map(crate::cmd::shared::apply::selector).transpose()?;
+    let mut labels = labels.unwrap_or_default();
+    labels.extend(args.target.map(|key| ("target".to_owned(), key)));
+    let request = SilenceAlertsRequest {
+        request_id: request_id(),
+        namespace: api.namespace.clone(),
+        alert: args.alert.unwrap_or_default(),
+        r#match: labels,
+        duration_us,
+        reason: args.reason,
+        incident,
+    };
+    let SilenceAlertsReply { id, warning } =
+        api.call(async |mut c| c.silence_alerts(request.clone()).await).await?;
+    if !warning.is_empty() {
+        print_error(format!("warning: {warning}"));
+    }
+    Ok(id)
+}
+
+/// Describes a new silence.
+pub(crate) fn lines(Object { metadata, status, .. }: &Object<Silence>, incident: u64) -> Vec<Line> {
+    let id = &metadata.name;
+    let which = match incident {
+        0 => format!("alerts with {}", pairs(&status.r#match)),
+        number => format!("the alerts of incident {number}"),
+    };
+    vec![
+        format!("silence {id}: {which} notify nobody for {}", remaining(status.until)).into(),
+        format!("`probity delete silence {id} -n {}` ends it", metadata.namespace).into(),
+    ]
+}
+
+pub(crate) async fn end(api: &mut Api, ids: Vec<String>) -> Outcome {
+    for id in ids {
+        let request =
+            EndSilenceRequest { request_id: request_id(), namespace: api.namespace.clone(), id };
+        api.call(async |mut c| c.end_silence(request.clone()).await).await?;
+        print_out!("silence {} ended: alerts that still fire notify their receivers", request.id);
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Returns the line to print.
+pub(crate) async fn acknowledge(
+    api: &mut Api,
+    alert: String,
+    reason: String,
+    undo: bool,
+) -> Result<String, Fail> {
+    let request = AcknowledgeAlertRequest {
+        request_id: request_id(),
+        namespace: api.namespace.clone(),
+        alert,
+        reason,
+        undo,
+        incident: 0,
+    };
+    api.call(async |mut c| c.acknowledge_alert(request.clone()).await).await?;
+    let alert = &request.alert;
+    if undo {
+        return Ok(format!("{alert} is no longer acknowledged"));
+    }
+    Ok(format!("acknowledged {alert}: it fires until its cause is gone"))
+}

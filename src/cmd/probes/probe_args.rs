@@ -1,0 +1,217 @@
+//! Arguments of `probity probe`: the targets, and the options that all of them share.
+
+mod flags;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use clap::Args;
+use probity_prober::oneshot::{self, ProbeOptions};
+use probity_proto::units;
+use probity_proto::v1::{CheckSpec, LookMode, PhaseLimit};
+use probity_resources::{DEFAULT_TIMEOUT, LOOK_MODES, RETRIES_MAX, choose};
+
+use super::probe_files::args::ProbeFilesArgs;
+use flags::{HttpArgs, NetArgs, TlsArgs, limit};
+
+/// Secrets by name. `probity probe` takes secrets from its flags, whereas a prober reads them from
+/// its secrets directory.
+type Secrets = BTreeMap<String, String>;
+
+#[derive(Debug, Args)]
+#[command(after_help = "Targets:
+  https://host/path, http://..., host   HTTP: --expect-status, -H, -d, -L; HTTP/3 with --http 3
+  host:port, tcp://host:port            TCP: --send, --expect, --tls, --starttls
+  tls://host[:443]                      TLS certificate: --min-days, --pin, --starttls
+  dns://server/name?type=AAAA           DNS; dns:///name asks this host's resolver
+  ping://host?count=10                  ICMP echo
+  trace://host?protocol=tcp&port=443    the path to the host, hop by hop
+  udp://host:port                       UDP: --send, --expect
+  grpc://host:port/service (grpcs://)   gRPC health: -H
+  ws://host/path (wss://)               WebSocket: -H, --send, --expect
+
+Add options to a target as a URL query, such as ?count=10&ttl=32. For ws, use # instead of ?.
+Write a space as %20, and a list as [a,b]. Options are shown with defaults or possible values here:
+  dns    type=A class=IN transport=udp|tcp|tls|https path=/dns-query recursion=true edns.size=1232
+         edns.dnssecOk checkingDisabled dnssec dnssec.anchors=[...] expect.rcodes=[NOERROR]
+         expect.flags.aa=true expect.minAnswers=0 expect.answers=[...] expect.maxSize
+         expect.sameSerialAs=[...] expect.answer.equals=[...]
+         expect.answer, expect.authority and expect.additional each take: .minCount .maxCount
+         .equals .contains .hasType .matches .notMatches .ttl.min .ttl.max
+  ping   count=1 packetInterval=200ms payloadSize=56 dontFragment ttl=64 tos=0 dscp=ef maxLoss=0%
+         maxRtt.min maxRtt.mean maxRtt.p95 maxRtt.max maxJitter noDuplicates noReordering trace
+  trace  protocol=icmp|udp|tcp port=443 maxHops=30 queries=3 wait=1s
+  udp    send sendHex expect
+  grpc   expect.status=[SERVING]
+  ws     send expect subprotocols=[...] maxMessageBytes=1MiB
+Their meaning: run `probity explain probe.spec.KIND`.
+KIND is dns, icmp (for ping), icmp.trace, udp, grpc or websocket.
+
+Examples:
+  probity probe https://example.com
+  probity probe -f monitoring/ --set host=staging.example.com -o junit
+  probity probe example.com:443 dns://127.0.0.53:53/example.com ping://127.0.0.1
+  probity probe https://example.com/health --expect-status 200,204 --expect-json '$.status=ok'
+  probity probe https://example.com -d @order.json -H 'content-type: text/json' -u me:secret
+  probity probe https://example.com -L --compressed --http 2 --max-duration 800ms -o json
+  probity probe https://example.com --max-duration connect=50ms --http 3
+  probity probe https://shop.example.com --resolve shop.example.com:10.0.0.7 --cacert ca.pem
+  probity probe https://example.com --resolver tls://1.1.1.1#cloudflare-dns.com --family prefer4
+  probity probe https://example.com -x socks5://127.0.0.1:1080
+  probity probe tls://example.com --min-days 14
+  probity probe tls://mail.example.com:25 --starttls smtp
+  probity probe mail.example.com:25 --send 'EHLO me\\r\\n' --expect '^220'
+  probity probe 10.0.0.1:23 --invert
+  probity probe 'ping://10.0.0.1?count=10&packetInterval=100ms&maxLoss=10%&maxRtt.p95=20ms'
+  probity probe 'trace://example.com?protocol=tcp&port=443'
+  probity probe 'dns://1.1.1.1/example.com?type=AAAA&transport=tls&expect.minAnswers=1'
+  probity probe dns:///example.com 'dns://9.9.9.9/example.com?type=MX&expect.answer.minCount=1'
+  probity probe udp://10.0.0.9:9999 --send ping --expect '(?i)^pong'
+  probity probe grpcs://shop.example.com:443/shop.Cart -H 'x-tenant: shop'
+  probity probe 'wss://shop.example.com/live#send=hello&expect=welcome'
+
+A run is good, bad (the target failed) or missed (a problem on this host left no valid result).
+The output lists the phases of a run, such as connect and tls; their times add up to the total.
+Exit codes: 0 all runs were good, 1 a run was not good, 2 invalid arguments or files.")]
+pub(crate) struct ProbeArgs {
+    /// Targets to probe, in one of the forms below
+    #[arg(required_unless_present = "file", value_name = "TARGET")]
+    targets: Vec<String>,
+    #[command(flatten)]
+    pub(crate) files: ProbeFilesArgs,
+    #[command(flatten)]
+    check: CheckArgs,
+    /// Do not verify certificates
+    #[arg(short = 'k', long, help_heading = "TLS")]
+    insecure: bool,
+    /// Number of runs, one per second
+    #[arg(
+        short = 'c',
+        long,
+        default_value_t = 1,
+        value_parser = clap::value_parser!(u32).range(1..=1_000_000)
+    )]
+    pub(crate) count: u32,
+}
+
+// The flags that describe a check. `probe` runs it, and `add` writes it into a file.
+#[derive(Debug, Args)]
+pub(crate) struct CheckArgs {
+    #[arg(
+        long,
+        help = format!("Time limit for a run [default: {DEFAULT_TIMEOUT}]"),
+        value_parser = units::parse_duration,
+        value_name = "DURATION"
+    )]
+    pub(crate) timeout: Option<u64>,
+    #[command(flatten)]
+    net: NetArgs,
+    #[command(flatten)]
+    tls: TlsArgs,
+    #[command(flatten)]
+    http: HttpArgs,
+    /// Text to send to tcp, udp and ws targets; \r and \n are line ends
+    #[arg(long, value_name = "TEXT")]
+    send: Option<String>,
+    /// Regular expression that a tcp, udp or ws target's answer must match
+    #[arg(long, value_parser = probity_resources::regex, value_name = "REGEX")]
+    expect: Option<String>,
+    /// Expect that the target cannot be reached, for example to test a firewall
+    #[arg(long)]
+    invert: bool,
+    /// Further attempts in one run; the run is bad only if all attempts fail
+    #[arg(
+        long,
+        default_value_t = 0,
+        value_parser = clap::value_parser!(u32).range(0..=i64::from(RETRIES_MAX)),
+        value_name = "N"
+    )]
+    retries: u32,
+    /// Count a run as bad if it takes longer than this, such as 800ms. To limit one phase, name it,
+    /// as in connect=100ms; repeatable
+    #[arg(long, value_parser = limit, value_name = "[PHASE=]DURATION")]
+    max_duration: Vec<PhaseLimit>,
+    /// Count a run as bad if the server has one of these oddities, such as redirect-downgrade, or
+    /// any; repeatable
+    #[arg(
+        long,
+        value_parser = probity_resources::oddity::fail_on_item,
+        value_delimiter = ',',
+        conflicts_with = "invert",
+        value_name = "ODDITY,..."
+    )]
+    fail_on: Vec<String>,
+    /// After a failure, look for its cause: safe repeats no POST and no dialogue, and full does
+    #[arg(
+        long,
+        value_parser = |text: &str| choose(LOOK_MODES, text),
+        default_value = "safe",
+        value_name = "safe|full|none"
+    )]
+    second_look: LookMode,
+}
+
+impl CheckArgs {
+    /// Returns the options that all targets share, and the secrets that these options refer to.
+    pub(crate) fn options(&self) -> Result<(ProbeOptions, Secrets), String> {
+        let mut secrets = BTreeMap::new();
+        let (tls, tcp_tls, starttls) = self.tls.options(&mut secrets)?;
+        let unescaped = self
+            .send
+            .as_ref()
+            .map(|text| text.replace("\\r", "\r").replace("\\n", "\n"))
+            .unwrap_or_default();
+        let options = ProbeOptions {
+            http: self.http.request(&mut secrets)?,
+            status: self.http.expect_status.clone(),
+            body: self.http.body_assertions(),
+            headers: self.http.header_assertions(),
+            tls,
+            tcp_tls,
+            starttls,
+            exchange: (unescaped, self.expect.clone().unwrap_or_default()),
+            timeout_us: self.timeout.unwrap_or(units::parse_duration(DEFAULT_TIMEOUT)?),
+            retries: self.retries,
+            invert: self.invert,
+            limits: self.max_duration.clone(),
+            fail_on: self.fail_on.clone(),
+            second_look: self.second_look,
+            net: self.net.options(),
+        };
+        Ok((options, secrets))
+    }
+
+    /// The value of `--min-days`, if it is given.
+    pub(crate) fn min_days(&self) -> Option<u32> {
+        self.tls.min_days
+    }
+
+    /// The value of `--max-redirs`, if it is given.
+    pub(crate) fn redirects_max(&self) -> Option<u32> {
+        self.http.max_redirs
+    }
+}
+
+impl ProbeArgs {
+    /// Whether the user has chosen the HTTP statuses that are good.
+    pub(crate) fn has_status_flag(&self) -> bool {
+        !self.check.http.expect_status.is_empty()
+    }
+
+    /// Returns the checks to run. The error contains all mistakes.
+    pub(crate) fn checks(&self) -> Result<(Vec<CheckSpec>, Secrets), Vec<String>> {
+        let (mut options, secrets) = self.check.options().map_err(|problem| vec![problem])?;
+        options.tls.skip_verify = self.insecure;
+        let (checks, wrong): (Vec<_>, Vec<_>) = self
+            .targets
+            .iter()
+            .map(|t| oneshot::parse_target(t, &options))
+            .partition(Result::is_ok);
+        if wrong.is_empty() {
+            Ok((checks.into_iter().filter_map(Result::ok).collect(), secrets))
+        } else {
+            Err(wrong.into_iter().filter_map(Result::err).collect())
+        }
+    }
+}

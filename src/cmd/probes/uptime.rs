@@ -1,0 +1,70 @@
+//! The command `uptime`: the uptime and the outages of all probes in a month, as a table or as CSV.
+
+use std::process::ExitCode;
+
+use probity_api::{ProbeUptime, UptimeReport, uptime_percent};
+
+use crate::Outcome;
+use crate::args::{Output, UptimeArgs};
+use crate::client::api::{Api, encode, parse, print_answer};
+use crate::render::cells::{cell, duration, optional};
+use crate::render::output::{Column, Line, Table, print_lines};
+
+const COLUMNS: [Column<ProbeUptime>; 7] = [
+    ("NAMESPACE", |p| cell(&p.metadata.namespace)),
+    ("PROBE", |p| cell(&p.metadata.name)),
+    ("UPTIME", |p| optional(&p.uptime.map(|share| uptime_percent(share) + "%"))),
+    ("DOWN", |p| duration(Some(p.down_seconds).filter(|seconds| *seconds > 0.0))),
+    ("OUTAGES", |p| cell(p.outage_count)),
+    ("LONGEST", |p| duration(p.longest_seconds())),
+    ("NOTE", |p| cell(p.remarks())),
+];
+
+pub(crate) async fn show(api: &mut Api, args: UptimeArgs, output: Output) -> Outcome {
+    let mut path = format!("/api/v1/uptime?timeZone={}", encode(&args.time_zone));
+    if let Some(month) = args.month {
+        path += &format!("&month={}", month.strftime("%Y-%m"));
+    }
+    if !args.all_namespaces {
+        path += &format!("&namespace={}", encode(&api.namespace));
+    }
+    let value = api.read(&path).await?;
+    if output == Output::Csv {
+        let report: UptimeReport = parse(&value)?;
+        print_lines(&if args.outages { report.outages_csv() } else { report.csv() });
+    } else {
+        print_answer(output.format(), &value, |report| lines(report, &args))?;
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn lines(report: &UptimeReport, args: &UptimeArgs) -> Vec<Line> {
+    let summary = Line::from(report.summary());
+    if report.items.iter().all(|probe| probe.uptime.is_none()) {
+        return vec![summary, "Choose another month with --month YYYY-MM.".into()];
+    }
+    let first_column = usize::from(!args.all_namespaces);
+    let table = if args.outages {
+        outages(report, first_column)
+    } else {
+        Table::of(&COLUMNS[first_column..], report.worst_first())
+    };
+    [vec![summary, Line::default()], table.lines()].concat()
+}
+
+fn outages(report: &UptimeReport, first_column: usize) -> Table {
+    let header = ["NAMESPACE", "PROBE", "FROM", "UNTIL", "DOWN", "NOTE"];
+    let mut table = Table::new(&header[first_column..]);
+    for (probe, outage) in report.outages() {
+        let cells = [
+            cell(&probe.namespace),
+            cell(&probe.name),
+            report.local_time(outage.start),
+            report.local_time(outage.end),
+            duration(outage.down_seconds),
+            cell(outage.remark()),
+        ];
+        table.row(cells.into_iter().skip(first_column));
+    }
+    table
+}
