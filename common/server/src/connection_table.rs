@@ -305,6 +305,7 @@ mod tests {
             not_after_s: 1,
             lifetime_s: 1,
             invitation: None,
+            revocation_id: 0,
         }))
     }
 

@@ -244,3 +244,38 @@ fn revocation_covers_each_date_that_the_clocks_have_shown_and_no_later_one() {
         assert_eq!(probity_core::access::revoked_until_us(revocation), until_us);
     }
 }
+
+#[test]
+fn only_the_id_of_the_latest_revocation_exempts_a_certificate() {
+    let revoke = |world: &mut World| {
+        world.apply(Op::Revoke(Revoke { what: "e1".to_owned(), ..Revoke::default() }));
+        probity_core::access::revocation_id(&world.state, "e1")
+    };
+    let renew = |world: &mut World, date_us: i64, shown_revocation_id: u64| {
+        let op = RecordIssue {
+            name: "e1".to_owned(),
+            shown_not_before_s: date_us / S,
+            shown_revocation_id,
+            ..RecordIssue::default()
+        };
+        match world.apply(Op::RecordIssue(op)) {
+            command_result::Result::Applied(applied) => Some(applied.revocation_id),
+            command_result::Result::Refused(_) => None,
+        }
+    };
+    let mut world = World::at_version(LAST_RELEASE_VERSION);
+    step_forward(&mut world, 60 * DAY);
+    set_ahead(&mut world, 60 * DAY);
+    assert_eq!(revoke(&mut world), 0, "older members ignore the id");
+
+    world.apply(Op::SetClusterVersion(SetClusterVersion { version: COMMAND_VERSION }));
+    let first = probity_core::access::revocation_id(&world.state, "e1");
+    assert_eq!(renew(&mut world, START, first), Some(first));
+
+    let second = revoke(&mut world);
+    for date_us in [START - YEAR, START, START + 60 * DAY] {
+        assert_eq!(renew(&mut world, date_us, 0), None, "{date_us}");
+        assert_eq!(renew(&mut world, date_us, first), None, "{date_us}");
+        assert_eq!(renew(&mut world, date_us, second), Some(second), "{date_us}");
+    }
+}

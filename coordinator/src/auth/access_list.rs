@@ -11,8 +11,7 @@ use std::time::Duration;
 
 use probity_coordinator_api as api;
 use probity_coordinator_node::{Live, Node, ProposeError};
-use probity_core::access::revoked_until_us;
-use probity_core::{State, expiry, invited, tokens};
+use probity_core::{State, access, expiry, invited, tokens};
 use probity_proto::v1::{
     ExpiringCredential, InvitedProberRecord, RevocationRecord, TokenRecord, TokenUse,
 };
@@ -112,8 +111,8 @@ impl AccessList {
     /// The reason to reject a certificate now, if there is one.
     pub(super) fn refuses(&self, certified: &Certified, now_s: i64) -> Option<String> {
         let revoked = self.names.get(&certified.name);
-        let named =
-            revoked.is_some_and(|r| certified.not_before_s <= revoked_until_us(r) / 1_000_000);
+        let named = revoked
+            .is_some_and(|r| access::covers(r, certified.not_before_s, certified.revocation_id));
         if named || self.serials.contains(&certified.serial) {
             return Some(format!(
                 "the certificate of {:?} ({}) was revoked",
@@ -244,6 +243,7 @@ mod tests {
             not_after_s: not_before_s + 1_000,
             lifetime_s: 1_000,
             invitation: None,
+            revocation_id: 0,
         }
     }
 
@@ -265,6 +265,10 @@ mod tests {
         );
         assert!(list.refuses(&certified("e1", "5f", 150), 200).is_some());
         assert_eq!(list.refuses(&certified("e1", "60", 151), 200), None, "enrolled again after it");
+        for (revocation_id, is_rejected) in [(950_000_000, false), (940_000_000, true)] {
+            let shown = Certified { revocation_id, ..certified("e1", "60", 100) };
+            assert_eq!(list.refuses(&shown, 200).is_some(), is_rejected, "{revocation_id}");
+        }
         assert_eq!(list.refuses(&certified("e2", "61", 100), 200), None);
         list.serials.insert("61".to_owned());
         assert!(list.refuses(&certified("e2", "61", 100), 200).is_some());

@@ -78,6 +78,7 @@ fn describe_client(link: &Link, authorization: Option<&str>) -> OnBehalfOf {
         not_before_s: c.not_before_s,
         not_after_s: c.not_after_s,
         lifetime_s: c.lifetime_s,
+        revocation_id: c.revocation_id,
         invitation: c.invitation.clone(),
     });
     let authorization = authorization.unwrap_or_default().to_owned();
@@ -107,6 +108,7 @@ pub(crate) fn read(header: &[u8]) -> Result<Sender, String> {
             not_before_s: c.not_before_s,
             not_after_s: c.not_after_s,
             lifetime_s: c.lifetime_s,
+            revocation_id: c.revocation_id,
             invitation: c.invitation,
         })
     });
@@ -343,6 +345,7 @@ mod tests {
             not_before_s: 100,
             not_after_s: 200,
             lifetime_s: 3_600,
+            revocation_id: 7,
             invitation: Some(Default::default()),
         };
         for certified in [None, Some(Arc::new(certified))] {

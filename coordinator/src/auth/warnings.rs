@@ -63,6 +63,7 @@ impl AccessWarnings {
             holder: shown.name.clone(),
             starts_at_us: shown.issued_s() * SECOND_US,
             ends_at_us: shown.not_after_s * SECOND_US,
+            revocation_id: shown.revocation_id,
             ..ExpiringCredential::default()
         };
         let at_us = Timestamp::try_from(at).unwrap_or_default().as_microsecond();

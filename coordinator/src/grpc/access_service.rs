@@ -195,6 +195,7 @@ impl AccessService {
             hosts: Vec::new(),
             lifetime,
             after_s,
+            revocation_id: applied.revocation_id,
             valid_from_s,
             invitation: None,
         };
@@ -223,12 +224,12 @@ impl AccessService {
         subject: &Subject,
         serial: &str,
     ) -> Result<EnrolReply, Status> {
-        if subject.after_s > jiff::Timestamp::now().as_second() + 60 {
+        if lifetimes::is_in_future(subject.after_s) {
             let (name, until) =
                 (&subject.name, jiff::Timestamp::from_second(subject.after_s).unwrap_or_default());
             return Err(Status::failed_precondition(format!(
                 "{name:?} is revoked until {until}, a date that the clocks have shown before: \
-                 enrol under another name"
+                 upgrade all coordinators, or enrol under another name"
             )));
         }
         if subject.after_s >= subject.valid_from_s {
@@ -259,11 +260,11 @@ impl AccessService {
 
 /// Returns two times that are needed to issue a certificate to a client, in Unix seconds. The first
 /// is when the client's request was committed. The second is when an operator last revoked the
-/// client's certificates by name, or 0 for never.
+/// client's certificates by name, or 0 if the new certificate can have any date.
 fn commit_and_revocation_s(applied: &Applied) -> (i64, i64) {
     (
         probity_coordinator_node::dates::date_us(applied.owed_since_us) / 1_000_000,
-        applied.name_revoked_us / 1_000_000,
+        if applied.revocation_id == 0 { applied.name_revoked_us / 1_000_000 } else { 0 },
     )
 }
 
@@ -363,6 +364,7 @@ impl Access for AccessService {
             invitation,
             lifetime,
             after_s,
+            revocation_id: applied.revocation_id,
             valid_from_s,
         };
         let reply = self.issue(&authority, csr, &subject, &serial).await?;
@@ -401,6 +403,7 @@ impl Access for AccessService {
             shown_serial: own.serial.clone(),
             shown_issuers: own.issuer_serials.clone(),
             shown_not_before_s: own.not_before_s,
+            shown_revocation_id: own.revocation_id,
         };
         let applied = self
             .operator
@@ -418,6 +421,7 @@ impl Access for AccessService {
             invitation: own.invitation.clone(),
             lifetime,
             after_s,
+            revocation_id: applied.revocation_id,
             valid_from_s,
         };
         self.issue(&authority, csr, &subject, &serial).await.map(Response::new)
@@ -467,11 +471,14 @@ impl Access for AccessService {
         let asked = revoked_tokens::replace_pasted(node, request.into_inner()).await?;
         let request_id = asked.request_id.clone();
         let op = to_revocation(asked)?;
+        // Read this first, because the revocation may close the caller's connection.
+        let of_name = node.query(|state, _| lifetimes::describe_lockout(state)).await?;
         let applied = node.propose(admitted.command(&request_id, Op::Revoke(op.clone()))).await?;
         if matches!(applied.name.as_str(), "token" | invitations::WITH_PROBERS) {
             revoked_tokens::revoke_paired(node, &admitted, op).await?;
         }
-        Ok(Response::new(RevokeReply { kind: applied.name }))
+        let reply = if applied.name == "name" { of_name } else { RevokeReply::default() };
+        Ok(Response::new(RevokeReply { kind: applied.name, ..reply }))
     }
 }
 

@@ -71,6 +71,7 @@ fn issue_viewer(root: &Authority, name: &str) -> Result<Value, PkiError> {
         after_s: 0,
         valid_from_s: jiff::Timestamp::now().as_second(),
         invitation: None,
+        revocation_id: 0,
     };
     let request = pki::request(name)?;
     let issued = root.issue(Checked::read(&request.csr_pem)?, &subject, &pki::new_serial())?;

@@ -218,6 +218,7 @@ mod tests {
             not_after_s: 100,
             lifetime_s: 100,
             invitation: None,
+            revocation_id: 0,
         })
     }
 

@@ -21,6 +21,8 @@ pub const FORMER_LIFETIME: Duration = Duration::from_secs(30 * 86_400);
 /// seconds. The URI is added only if the actual validity period has a different length, for example
 /// because the issuer expires sooner.
 pub(crate) const LIFETIME_PREFIX: &str = "probity:lifetime:";
+/// The prefix of the URI with [`Certified::revocation_id`].
+pub(crate) const REVOCATION_PREFIX: &str = "probity:after-revocation:";
 
 /// The maximum length of a common name, in characters (RFC 5280, appendix A.1). Not all certificate
 /// authorities respect this limit.
@@ -53,6 +55,8 @@ pub struct Certified {
     pub lifetime_s: i64,
     /// The invitation by which a prober has joined.
     pub invitation: Option<CertifiedInvitation>,
+    /// The id of an earlier revocation of the name, which does not cover this certificate, or 0.
+    pub revocation_id: u64,
 }
 
 // prost does not derive this for a message with a map.
@@ -102,6 +106,7 @@ impl Certified {
         let invitation = values.iter().find_map(|v| v.strip_prefix(certified_invitation::PREFIX));
         let invitation = invitation
             .map(|text| certified_invitation::parse(text).ok_or("its invitation cannot be read"));
+        let revocation_id = values.iter().find_map(|v| v.strip_prefix(REVOCATION_PREFIX));
         let mut grants: Vec<Grant> =
             values.iter().filter_map(|value| Grant::of_certificate(value)).collect();
         grants.sort();
@@ -121,6 +126,7 @@ impl Certified {
             serial: hex(serial(&leaf)),
             issuer_serials,
             invitation: invitation.transpose()?,
+            revocation_id: revocation_id.and_then(|id| id.parse().ok()).unwrap_or(0),
             not_before_s,
             not_after_s,
             lifetime_s: meant_s

@@ -382,6 +382,7 @@ mod tests {
                 after_s: 0,
                 valid_from_s: i64::MAX,
                 invitation: None,
+                revocation_id: 0,
             };
             let issued = root
                 .issue(Checked::read(&keys.csr_pem).expect("a request"), &subject, &new_serial())

@@ -27,7 +27,7 @@ use x509_parser::extensions::GeneralName;
 
 use crate::access::{Grant, Role};
 pub use crate::certified::{FORMER_LIFETIME, LIFETIME};
-use crate::certified::{LIFETIME_PREFIX, hex};
+use crate::certified::{LIFETIME_PREFIX, REVOCATION_PREFIX, hex};
 use crate::certified_invitation;
 use crate::issued_by_probity::{ISSUER_NAME_PREFIX, ROOT_NAME_PREFIX};
 
@@ -101,7 +101,7 @@ pub struct Subject {
     pub lifetime: Duration,
     /// When the common name was last revoked, in seconds since the epoch, or 0 if never. A
     /// revocation covers all certificates that became valid up to that moment. So the new
-    /// certificate must become valid later.
+    /// certificate must become valid later. With a `revocation_id`, this field is 0.
     pub after_s: i64,
     /// The certificate becomes valid no later than this time, in seconds since the epoch.
     ///
@@ -112,6 +112,8 @@ pub struct Subject {
     pub valid_from_s: i64,
     /// The invitation by which a prober has joined.
     pub invitation: Option<CertifiedInvitation>,
+    /// The id of an earlier revocation of the name, which does not cover this certificate, or 0.
+    pub revocation_id: u64,
 }
 
 /// A new certificate.
@@ -292,6 +294,9 @@ impl Authority {
             values.push(format!("{LIFETIME_PREFIX}{lifetime_s}"));
         }
         values.extend(subject.invitation.as_ref().map(certified_invitation::to_uri));
+        if subject.revocation_id != 0 {
+            values.push(format!("{REVOCATION_PREFIX}{}", subject.revocation_id));
+        }
         for value in values {
             params.subject_alt_names.push(SanType::URI(value.try_into()?));
         }

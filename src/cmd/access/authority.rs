@@ -5,7 +5,9 @@
 use std::path::Path;
 
 use probity_rpc::pki::{Authority, Checked, LIFETIME, LIFETIME_MAX};
-use probity_rpc::tls::TlsFiles;
+use probity_rpc::tls::{Certified, TlsFiles};
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
 
 use super::ca::{Part, cannot, make_certificate, make_issuer, write};
 use crate::Fail;
@@ -53,7 +55,7 @@ impl Root {
             .map_err(|e| cannot(&part.name, &e))?;
         files.push(("ca.crt", self.certificate.clone(), 0o644));
         files.iter().try_for_each(|(name, text, mode)| write(&dir.join(name), text, *mode))?;
-        self.issue_after(part, dir, 0)
+        self.issue_after(part, dir, 0, read_revocation_id(dir).unwrap_or(0))
     }
 
     /// Like [`Root::issue`], but keeps an issuing certificate that lasts as long as the root. A
@@ -63,15 +65,29 @@ impl Root {
         let issuer = Authority::load(&read("issuer.crt"), &read("issuer.key"));
         let lasts = issuer.is_ok_and(|issuer| issuer.not_after_s() == self.authority.not_after_s());
         if lasts && read("ca.crt") == self.certificate {
-            return self.issue_after(part, &files.dir, 0);
+            let revocation_id = read_revocation_id(&files.dir).unwrap_or(0);
+            return self.issue_after(part, &files.dir, 0, revocation_id);
         }
         self.issue(part, &files.dir)
     }
 
     /// Replaces only tls.key and tls.crt. The validity begins after `after_s`.
-    pub(crate) fn issue_after(&self, part: &Part, dir: &Path, after_s: i64) -> Result<(), Fail> {
-        let files = make_certificate(&self.authority, part, LIFETIME, after_s)
+    pub(crate) fn issue_after(
+        &self,
+        part: &Part,
+        dir: &Path,
+        after_s: i64,
+        revocation_id: u64,
+    ) -> Result<(), Fail> {
+        let files = make_certificate(&self.authority, part, LIFETIME, after_s, revocation_id)
             .map_err(|e| cannot(&part.name, &e))?;
         files.iter().try_for_each(|(name, text, mode)| write(&dir.join(name), text, *mode))
     }
+}
+
+/// The revocation id that a renewal keeps, even if the certificate in `dir` has expired.
+fn read_revocation_id(dir: &Path) -> Option<u64> {
+    let pem = std::fs::read(dir.join("tls.crt")).ok()?;
+    let leaf = CertificateDer::from_pem_slice(&pem).ok()?;
+    Some(Certified::of_chain(&[leaf]).ok()?.revocation_id)
 }

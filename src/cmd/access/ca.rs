@@ -112,17 +112,18 @@ pub(crate) fn make(
     issuer_lifetime: Duration,
     domains: &[String],
 ) -> Result<Files, PkiError> {
-    let mut files = make_certificate(root, part, lifetime, 0)?;
+    let mut files = make_certificate(root, part, lifetime, 0, 0)?;
     files.extend(make_issuer(root, part, issuer_lifetime, domains)?);
     Ok(files)
 }
 
-/// Creates tls.key and tls.crt. The validity begins after `after_s`.
+/// Creates tls.key and tls.crt. [`Subject`] explains `after_s` and `revocation_id`.
 pub(crate) fn make_certificate(
     root: &Authority,
     part: &Part,
     lifetime: Duration,
     after_s: i64,
+    revocation_id: u64,
 ) -> Result<Files, PkiError> {
     let keys = request(&part.name)?;
     let subject = Subject {
@@ -131,6 +132,7 @@ pub(crate) fn make_certificate(
         hosts: part.hosts.clone(),
         lifetime,
         after_s,
+        revocation_id,
         valid_from_s: i64::MAX,
         invitation: None,
     };

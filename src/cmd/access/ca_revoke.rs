@@ -9,8 +9,9 @@ use std::time::Duration;
 use probity_api::{Audit, Object, Token, TokenUse};
 use probity_core::invitations::WITH_PROBERS;
 use probity_core::{token_text, tokens};
-use probity_rpc::v1::RevokeRequest;
+use probity_rpc::tls::format_time;
 use probity_rpc::v1::access_client::AccessClient;
+use probity_rpc::v1::{RevokeReply, RevokeRequest};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::time::timeout;
@@ -35,7 +36,8 @@ pub(crate) async fn revoke(api: &mut Api, args: CaRevokeArgs) -> Outcome {
     };
     let what = pasted_id.unwrap_or(args.what);
     let reason = token_text::redact(&args.reason);
-    match send(api, &what, kind, &reason).await?.as_str() {
+    let reply = send(api, &what, kind, &reason).await?;
+    match reply.kind.as_str() {
         "token" => {
             follow_up_token(api, &what, &reason).await?;
             print_out!("token {what} is revoked");
@@ -49,8 +51,8 @@ pub(crate) async fn revoke(api: &mut Api, args: CaRevokeArgs) -> Outcome {
         }
         _ => {
             print_out!(
-                "all existing certificates of {what:?} are revoked, and its login tokens; a new \
-                 token restores access"
+                "all existing certificates of {what:?} are revoked, and its login tokens; {}",
+                describe_recovery(&reply)
             );
             // These reads fail if the caller has revoked their own name.
             let _ = timeout(READ_TIMEOUT, warn_about_name(api, &what)).await;
@@ -59,20 +61,36 @@ pub(crate) async fn revoke(api: &mut Api, args: CaRevokeArgs) -> Outcome {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Sends one revocation, and returns the kind of the revoked object.
-async fn send(api: &mut Api, what: &str, kind: &str, reason: &str) -> Result<String, Fail> {
+/// Says how a revoked name regains access.
+fn describe_recovery(reply: &RevokeReply) -> String {
+    if reply.covers_until_s == 0 {
+        return "a new token restores access".to_owned();
+    }
+    let until = format_time(reply.covers_until_s);
+    if reply.blocks_enrolment {
+        return format!(
+            "the clocks have shown {until}, so the name is locked out until that date, or until \
+             all coordinators are upgraded"
+        );
+    }
+    format!(
+        "a new token restores access, but `ca issue` or your own authority does not before \
+         {until}, a date that the clocks have shown"
+    )
+}
+
+/// Sends one revocation.
+async fn send(api: &mut Api, what: &str, kind: &str, reason: &str) -> Result<RevokeReply, Fail> {
     let message = RevokeRequest {
         request_id: request_id(),
         what: what.to_owned(),
         reason: reason.to_owned(),
         kind: kind.to_owned(),
     };
-    let reply = api
-        .operator
+    api.operator
         .call_via(async |via| AccessClient::new(via).revoke(message.clone()).await)
         .await
-        .map_err(|s| api.fail(&s))?;
-    Ok(reply.kind)
+        .map_err(|s| api.fail(&s))
 }
 
 async fn list<T: DeserializeOwned>(api: &mut Api, kind: Kind) -> Result<Vec<Object<T>>, Fail> {

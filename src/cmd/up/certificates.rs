@@ -13,6 +13,7 @@ use std::time::Duration;
 use probity_coordinator::Node;
 use probity_coordinator::config::UpConfig;
 use probity_core::access;
+use probity_proto::text::shell_word;
 use probity_rpc::access::Role;
 use probity_rpc::tls::{Certified, TlsError, TlsFiles, format_time};
 use probity_rpc::{enrol, renewal};
@@ -131,26 +132,39 @@ impl Certificates {
     /// A revocation locks out the copies of a certificate, but not the host with the root key.
     async fn replace_if_revoked(&self, part: &Part, node: &Node) -> Result<(), Fail> {
         let files = self.files(part);
-        let Ok(Certified { name, not_before_s, serial, issuer_serials, .. }) = files.own() else {
+        let Ok(Certified { name, not_before_s, revocation_id, serial, issuer_serials, .. }) =
+            files.own()
+        else {
             return Ok(());
         };
         let revoked = node.query(move |state, _| {
-            if !access::is_revoked(state, &name, not_before_s, &serial, &issuer_serials) {
+            if !access::is_revoked(
+                state,
+                &name,
+                not_before_s,
+                revocation_id,
+                &serial,
+                &issuer_serials,
+            ) {
                 return None;
             }
-            Some(access::name_revoked_us(state, &name) / 1_000_000)
+            match access::revocation_id(state, &name) {
+                0 => Some((access::name_revoked_us(state, &name) / 1_000_000, 0)),
+                id => Some((0, id)),
+            }
         });
-        let Ok(Some(until_s)) = revoked.await else { return Ok(()) };
+        let Ok(Some((until_s, revocation_id))) = revoked.await else { return Ok(()) };
         // A revocation covers its whole second.
         tokio::time::sleep(Duration::from_secs(1)).await;
         if until_s >= jiff::Timestamp::now().as_second() {
             return Err(Fail::no(format!(
-                "the name is revoked until {}: check the clock, or use another name with `probity \
-                 ca issue --client NAME=admin`",
-                format_time(until_s)
+                "the name is revoked until {}: upgrade all coordinators, or use another name with \
+                 `probity ca issue --dir {} --client admin-2=admin --out admin-2`",
+                format_time(until_s),
+                shell_word(&self.dir.to_string_lossy())
             )));
         }
-        Root::load(&self.dir)?.issue_after(part, &files.dir, until_s)?;
+        Root::load(&self.dir)?.issue_after(part, &files.dir, until_s, revocation_id)?;
         tracing::warn!(name = part.name, "replaced a revoked certificate on this host");
         Ok(())
     }

@@ -153,6 +153,7 @@ fn run(state: &mut State, index: u64, command: &Command) -> Result<Applied, Refu
             access::record_issue(state, command, op)?;
             applied.owed_since_us = state.now();
             applied.name_revoked_us = access::name_revoked_us(state, &op.name);
+            applied.revocation_id = access::revocation_id(state, &op.name);
         }
     }
     Ok(applied)
@@ -169,6 +170,7 @@ fn use_token(
         index,
         owed_since_us: token.used_at_us,
         name_revoked_us: access::name_revoked_us(state, &token.name),
+        revocation_id: access::revocation_id(state, &token.name),
         token: Some(Box::new(token)),
         ..Applied::default()
     })

@@ -3,6 +3,10 @@
 //!
 //! This module does not verify the signatures of certificates or certificate requests. The
 //! coordinator does that before it proposes a command.
+//!
+//! The revocation of a name covers its certificates up to the latest date that the clocks have
+//! shown. After a wrong clock, that date is in the future. So a certificate that is issued after
+//! the revocation carries the revocation's id, which exempts it. No earlier one has that id.
 
 use std::collections::BTreeSet;
 
@@ -289,11 +293,16 @@ pub(crate) fn revoke(
             ),
         ));
     }
-    let ahead_us = now - latest_date_us(state);
+    let at_us = match state.revocations.get(&subject) {
+        // The id must change even if log time stands still.
+        Some(earlier) if has_revocation_ids(state) => now.max(earlier.at_us.saturating_add(1)),
+        Some(_) | None => now,
+    };
+    let ahead_us = at_us - latest_date_us(state);
     state.revocations.put(RevocationRecord {
         subject,
         ahead_us,
-        at_us: now,
+        at_us,
         actor: command.actor.clone(),
         reason: op.reason.clone(),
     });
@@ -310,7 +319,7 @@ pub(crate) fn revoke(
 }
 
 /// The latest date that the clocks have shown, which a certificate may therefore have.
-pub(super) fn latest_date_us(state: &State) -> i64 {
+pub fn latest_date_us(state: &State) -> i64 {
     state.calendar().date_us(state.now()).max(state.meta().latest_date_us)
 }
 
@@ -326,18 +335,44 @@ pub fn name_revoked_us(state: &State, name: &str) -> i64 {
     state.revocations.get(&format!("name/{name}")).map_or(0, revoked_until_us)
 }
 
+/// Whether all members accept a certificate that carries the id of its name's revocation.
+pub fn has_revocation_ids(state: &State) -> bool {
+    state.follows(Rule::RevocationIds)
+}
+
+/// The id is the log time, so the revocations of older releases have one too.
+fn id_of(revocation: &RevocationRecord) -> u64 {
+    revocation.at_us.unsigned_abs()
+}
+
+/// The revocation id for a new certificate of this name, or 0 for none.
+pub fn revocation_id(state: &State, name: &str) -> u64 {
+    if !has_revocation_ids(state) {
+        return 0;
+    }
+    state.revocations.get(&format!("name/{name}")).map_or(0, id_of)
+}
+
+/// Whether the revocation of a name covers a certificate of that name.
+pub fn covers(revocation: &RevocationRecord, not_before_s: i64, revocation_id: u64) -> bool {
+    let is_exempt = revocation_id != 0 && revocation_id == id_of(revocation);
+    !is_exempt && not_before_s <= revoked_until_us(revocation) / 1_000_000
+}
+
 /// Whether a certificate is revoked by its name, its serial number, or that of an issuer.
 pub fn is_revoked(
     state: &State,
     name: &str,
     not_before_s: i64,
+    revocation_id: u64,
     serial: &str,
     issuers: &[String],
 ) -> bool {
+    let revocation_id = if has_revocation_ids(state) { revocation_id } else { 0 };
     let by_name = state
         .revocations
         .get(&format!("name/{name}"))
-        .is_some_and(|r| not_before_s <= revoked_until_us(r) / 1_000_000);
+        .is_some_and(|r| covers(r, not_before_s, revocation_id));
     let by_serial = |serial: &str| state.revocations.get(&format!("serial/{serial}")).is_some();
     by_name || by_serial(serial) || issuers.iter().any(|issuer| by_serial(issuer))
 }
@@ -350,7 +385,14 @@ pub(crate) fn record_issue(
     command: &Command,
     op: &RecordIssue,
 ) -> Result<(), Refused> {
-    if is_revoked(state, &op.name, op.shown_not_before_s, &op.shown_serial, &op.shown_issuers) {
+    if is_revoked(
+        state,
+        &op.name,
+        op.shown_not_before_s,
+        op.shown_revocation_id,
+        &op.shown_serial,
+        &op.shown_issuers,
+    ) {
         return Err(refused(
             RefusalCode::Invalid,
             format!("the certificate of {:?} ({}) was revoked", op.name, op.shown_serial),

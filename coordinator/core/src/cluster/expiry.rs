@@ -51,6 +51,7 @@ pub fn of_token(token: &TokenRecord, calendar: CalendarTime<'_>) -> Option<Expir
         starts_at_us: calendar.date_us(token.created_at_us),
         ends_at_us: calendar.date_us(token.expires_at_us),
         used_at_us: 0,
+        revocation_id: 0,
     })
 }
 
@@ -71,12 +72,17 @@ fn replaces(new: &ExpiringCredential, old: &ExpiringCredential, now: i64) -> boo
 }
 
 fn is_revoked(state: &State, credential: &ExpiringCredential) -> bool {
-    let ExpiringCredential { id, holder, starts_at_us, .. } = credential;
+    let ExpiringCredential { id, holder, starts_at_us, revocation_id, .. } = credential;
     let by_id = state.tokens.get(id).is_none_or(|token| token.revoked_at_us != 0);
-    let by_name_or_serial = access::is_revoked(state, holder, starts_at_us / SECOND_US, id, &[]);
     match credential.kind() {
-        CredentialKind::Certificate => by_name_or_serial,
-        CredentialKind::Login => by_id || by_name_or_serial,
+        CredentialKind::Certificate => {
+            access::is_revoked(state, holder, starts_at_us / SECOND_US, *revocation_id, id, &[])
+        }
+        CredentialKind::Login => {
+            let records =
+                state.tokens.get(id).zip(state.revocations.get(&format!("name/{holder}")));
+            by_id || records.is_some_and(|(token, revoked)| token.created_at_us <= revoked.at_us)
+        }
         CredentialKind::Read | CredentialKind::Annotate | CredentialKind::Pool => by_id,
     }
 }

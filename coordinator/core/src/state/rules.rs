@@ -59,6 +59,8 @@ rules! {
     YearCertificates = 6;
     /// A clock that jumps ahead and is corrected neither expires nor deletes a token.
     TokensKeepDates = 6;
+    /// The revocation of a name does not cover a certificate that carries its id.
+    RevocationIds = 6;
     /// An invitation for a name admits a host in place of the disconnected prober of that name.
     InvitationReclaimsName = 6;
     /// Members warn about credentials that expire, and about a proxy without a login.

@@ -5,9 +5,11 @@
 use std::time::Duration;
 
 use probity_coordinator_node::ProposeError;
+use probity_core::{State, access};
 use probity_proto::v1::TokenRecord;
 use probity_rpc::pki::{Authority, FORMER_LIFETIME, LIFETIME};
 use probity_rpc::tls::Certified;
+use probity_rpc::v1::RevokeReply;
 
 use crate::grpc::service::OperatorService;
 
@@ -62,4 +64,19 @@ pub(super) fn renewed_from_s(
 pub(super) fn would_not_last_longer(own: &Certified, issuer_not_after_s: i64, now_s: i64) -> bool {
     issuer_not_after_s < now_s.saturating_add(own.lifetime_s)
         && issuer_not_after_s - own.not_after_s < own.lifetime_s / 10
+}
+
+/// Whether a date is more than a minute ahead of this host's clock.
+pub(super) fn is_in_future(date_s: i64) -> bool {
+    date_s > jiff::Timestamp::now().as_second() + 60
+}
+
+/// Describes which new certificates the revocation of a name would also cover.
+pub(super) fn describe_lockout(state: &State) -> RevokeReply {
+    let covers_until_s = access::latest_date_us(state) / 1_000_000;
+    if !is_in_future(covers_until_s) {
+        return RevokeReply::default();
+    }
+    let blocks_enrolment = !access::has_revocation_ids(state);
+    RevokeReply { covers_until_s, blocks_enrolment, ..RevokeReply::default() }
 }

@@ -49,6 +49,7 @@ fn renewal_that_would_not_last_longer_is_refused() {
         not_after_s,
         lifetime_s,
         invitation: None,
+        revocation_id: 0,
     };
     assert!(
         !would_not_last_longer(&own(1_000, 1_000), 100_000, 700),

@@ -10,6 +10,7 @@ fn subject(name: &str, grants: &[&str], hosts: &[&str]) -> Subject {
         after_s: 0,
         valid_from_s: i64::MAX,
         invitation: None,
+        revocation_id: 0,
     }
 }
 
@@ -295,5 +296,19 @@ fn only_default_lifetimes_are_renewed_early() {
         let found = own.renew_early_at_s().map(|at_s| (at_s - own.issued_s()) / 86_400);
         assert_eq!(found, days, "{own:?}");
         assert!(own.renew_at_s() > jiff::Timestamp::now().as_second(), "{own:?}");
+    }
+}
+
+#[test]
+fn certificate_carries_its_revocation_id() {
+    let (_, root, _) = authorities(&[]);
+    for revocation_id in [0, 1_800_000_000_000_001] {
+        let key = Checked::read(&request("e1").expect("a key").csr_pem).expect("a request");
+        let asked = Subject { revocation_id, ..subject("e1", &["prober"], &[]) };
+
+        let read = certified(&root.issue(key, &asked, "4000").expect("issued").chain_pem);
+
+        assert_eq!(read.revocation_id, revocation_id);
+        assert_eq!(read.grants, asked.grants);
     }
 }
