@@ -97,8 +97,11 @@ impl Series {
     }
 
     /// Leaves `keep` backups, one of which is `written`. Also removes what a crash left unfinished.
+    /// Backups with a later date go first: they were written before the clock was set back.
     pub fn remove_old(&self, written: &Path, keep: usize) -> io::Result<()> {
-        let others = self.list(self.suffix)?.into_iter().rev().filter(|(_, path)| path != written);
+        let mut all = self.list(self.suffix)?;
+        all.sort_by_key(|(time, path)| (path.as_path() < written, *time));
+        let others = all.into_iter().rev().filter(|(_, path)| path != written);
         let unfinished = self.list(&format!("{}.partial", self.suffix))?.into_iter();
         let abandoned = unfinished.filter(|(_, path)| path.as_path() < written);
         let mut old = others.skip(keep.saturating_sub(1)).chain(abandoned);
@@ -116,5 +119,27 @@ impl Series {
         }
         found.sort();
         Ok(found)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn latest_backups_stay_after_a_wrong_clock() {
+        for days in [[400, 401, 402, 1, 2, 3], [400, 1, 2, 401, 402, 403]] {
+            let dir = tempfile::tempdir().expect("a directory");
+            let series = Series::open(dir.path(), "c1", "id").expect("opened");
+            let times = days.map(|day: i64| Timestamp::from_second(day * 86_400).expect("a time"));
+
+            for time in times {
+                std::fs::write(series.path(time), "").expect("written");
+                series.remove_old(&series.path(time), 3).expect("rotated");
+            }
+
+            let kept = series.list(series.suffix).expect("listed");
+            assert_eq!(Vec::from_iter(kept.iter().map(|(time, _)| *time)), times[3..]);
+        }
     }
 }
