@@ -177,7 +177,11 @@ fn explain(address: &str, error: &rustls::Error, authority: &str) -> String {
     use rustls::Error::{InvalidCertificate, InvalidMessage};
     match error {
         InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature) => {
-            format!("{address}: its certificate was not signed by {authority}")
+            format!(
+                "{address}: its certificate was not signed by {authority}; check the address, or \
+                 if the root was replaced, get a new token (for a prober: `probity invite --zone \
+                 ZONE --name NAME`)"
+            )
         }
         InvalidCertificate(
             CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },

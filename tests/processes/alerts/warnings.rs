@@ -75,7 +75,7 @@ fn root_in_its_last_month_gives_a_ticket_until_it_is_replaced() {
 
     let ticket = wait_until_told(&pager, "ProbityRootEnds", "firing");
     assert_eq!(ticket["labels"]["severity"], "ticket");
-    assert!(ticket.to_string().contains("probity ca init"), "{ticket}");
+    assert!(ticket.to_string().contains("Replace the root"), "{ticket}");
 
     cluster.server(0).stop();
     std::fs::remove_dir_all(dir.path().join("tls")).expect("removed");

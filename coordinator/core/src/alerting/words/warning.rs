@@ -66,8 +66,8 @@ pub fn advice(member: &str, warning: &MemberWarning) -> String {
              issuer.crt --out new.crt` on a copy of {dir}/issuer.crt, and replace that file with \
              new.crt"
         ),
-        WarningKind::RootEnds => "a root cannot be extended: create a new one with `probity ca \
-             init`, and follow \"Replace the root\" in docs/how-to/certificates.md"
+        WarningKind::RootEnds => "a root cannot be extended: follow \"Replace the root\" in \
+             docs/how-to/certificates.md, which also gives each prober and user a new certificate"
             .to_owned(),
         WarningKind::CredentialExpires => {
             Vec::from_iter(warning.credentials.iter().map(renewal)).join("; ")
