@@ -19,6 +19,8 @@ const ID_DIGITS: usize = 8;
 const FRAGMENT_BYTES_MIN: usize = 32;
 /// A secret has about 17 letters of each case.
 const LETTERS_OF_EACH_CASE_MIN: usize = 3;
+/// Long names are usually in lower case, so such text must be this close to a secret's length.
+const LENGTH_ERROR_MAX: usize = 3;
 
 /// A word that has the shape of a token. It lacks `Debug`, which would show the secret.
 #[derive(Clone, Copy)]
@@ -37,8 +39,8 @@ impl<'t> PastedToken<'t> {
 
     /// Whether the token's id is `id` with one typing error, such as two swapped digits.
     pub(crate) fn resembles(self, id: &str) -> bool {
-        let head = self.0.split('.').next().unwrap_or_default();
-        let typed = after_prefix(head).unwrap_or(head);
+        let head = self.0.split('.').next().unwrap_or_default().to_ascii_lowercase();
+        let typed = after_prefix(&head).unwrap_or(&head);
         let is_equal = |(a, b): &(u8, u8)| a == b;
         let start = typed.bytes().zip(id.bytes()).take_while(is_equal).count();
         let end = typed.bytes().rev().zip(id.bytes().rev()).take_while(is_equal).count();
@@ -71,12 +73,25 @@ pub fn redact(text: &str) -> String {
     redacted
 }
 
+/// Returns the parts of `text` that may be a mistyped secret without its prefix and id. A long name
+/// can have this shape too, but a serial number cannot.
+pub fn find_possible_secrets(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|c: char| c == '.' || is_separator(c)).filter(|part| {
+        if part.len() < FRAGMENT_BYTES_MIN || part.bytes().all(|b| b.is_ascii_hexdigit()) {
+            return false;
+        }
+        part.bytes().any(|b| b.is_ascii_uppercase())
+            || part.len().abs_diff(SECRET_BYTES) <= LENGTH_ERROR_MAX
+    })
+}
+
 fn is_separator(c: char) -> bool {
     !c.is_ascii_alphanumeric() && !"-_.".contains(c)
 }
 
 fn is_token(word: &str) -> bool {
-    after_prefix(word).is_some_and(|rest| count_id_digits(rest) >= 4 || has_secret(rest))
+    after_prefix(&word.to_ascii_lowercase()).is_some_and(|rest| count_id_digits(rest) >= 4)
+        || after_prefix(word).is_some_and(has_secret)
         || split_at_id(word).is_some_and(|(_, rest)| has_secret(rest))
         || word.len() > NAME_BYTES_MAX && word.contains("probity") && has_secret(word)
 }

@@ -66,6 +66,7 @@ fn pasted_forms() -> Vec<String> {
         format!("probity-login-t-1a2b3c4.{SECRET}"),
         format!("probity-login-t-1ab23c4d.{SECRET}"),
         format!("probity-login-t1a2b3c4d.{SECRET}"),
+        format!("PROBITY-LOGIN-T-1A2B3C4D.{SECRET}"),
     ]
 }
 

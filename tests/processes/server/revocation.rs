@@ -144,3 +144,33 @@ fn revocation_warns_about_unknown_names_and_remaining_access() {
     assert!(succeed(&admin, &["get", "revocations"]).contains("oto"));
     succeed(&admin, &["ca", "revoke", "admin"]);
 }
+
+#[test]
+fn mistyped_secret_is_an_error_and_not_stored() {
+    let up = Up::new();
+    let _server = up.start(&["--login"]);
+    let Token { text, secret, .. } = create(&up, "--read", "wall");
+    for what in
+        [secret[..42].to_owned(), text.to_uppercase(), secret.to_uppercase(), secret.to_lowercase()]
+    {
+        let said = up.admin().run(&["ca", "revoke", "--", &what]);
+        succeed(&up.admin(), &["ca", "revoke", "otto", &format!("--reason={what}")]);
+
+        assert_eq!(said.code, 1, "{said:?}");
+        for error in [said.err, revoke_as_older_client(&up, &what, "")] {
+            assert!(error.contains("nothing was revoked"), "{error}");
+        }
+        assert!(!contains(up.dir.path(), &what), "{what}");
+    }
+}
+
+#[test]
+fn name_in_the_shape_of_a_secret_can_be_revoked() {
+    let up = Up::new();
+    let _server = up.start(&["--login"]);
+    let known = "Prod-EU-West-Frankfurt-Host-20240101";
+    create(&up, "--prober", known);
+
+    succeed(&up.admin(), &["ca", "revoke", known]);
+    succeed(&up.admin(), &["ca", "revoke", "--name", &format!("{known}-b")]);
+}

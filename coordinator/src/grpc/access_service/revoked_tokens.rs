@@ -48,9 +48,22 @@ fn resolve(state: &State, mut asked: RevokeRequest) -> Result<RevokeRequest, Sta
     for secret in find_secrets(state, &asked.reason).into_keys() {
         asked.reason = asked.reason.replace(&secret, REDACTED);
     }
+    let reason = asked.reason.clone();
+    for secret in token_text::find_possible_secrets(&reason) {
+        if !is_known_name(state, secret) {
+            asked.reason = asked.reason.replace(secret, REDACTED);
+        }
+    }
     let pasted = Vec::from_iter(token_text::find(&asked.what));
     let mut ids = BTreeSet::from_iter(find_secrets(state, &asked.what).into_values());
     if pasted.is_empty() && ids.is_empty() {
+        let may_be_secret = token_text::find_possible_secrets(&asked.what).next().is_some();
+        if may_be_secret && asked.kind != "name" && !is_known_name(state, &asked.what) {
+            return Err(Status::not_found(
+                "nothing was revoked: this looks like a mistyped secret (`probity get tokens` \
+                 lists the ids); if it is a name, add --name",
+            ));
+        }
         return Ok(asked);
     }
     let named = pasted.iter().filter_map(|token| state.tokens.get(token.id()?));
@@ -68,6 +81,14 @@ fn resolve(state: &State, mut asked: RevokeRequest) -> Result<RevokeRequest, Sta
         asked.kind.clear();
     }
     Ok(asked)
+}
+
+fn is_known_name(state: &State, name: &str) -> bool {
+    state.probers.get(name).is_some()
+        || state.invited.get(name).is_some()
+        || state.members.iter().any(|member| member.name == name)
+        || state.tokens.iter().any(|token| token.name == name)
+        || state.audit.iter().any(|record| record.actor == name)
 }
 
 /// Maps each secret of a stored token in `text` to the token's id. The hash identifies a secret
