@@ -3,6 +3,7 @@
 use probity_core::alerting::no_quorum::{self, Look, Outcome, Watch};
 use probity_core::alerting::senders;
 use probity_core::alerting::urgent::UrgentReceivers;
+use probity_core::restore::into_new_cluster;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::receiver_spec::Receiver;
 use probity_proto::v1::resource::Spec;
@@ -233,6 +234,24 @@ fn warning_is_a_ticket_then_a_page_and_ends_with_its_member() {
     }
     world.apply(Op::RemoveMember(RemoveMember { id: 3 }));
     assert_eq!(told(&world), [""; 0]);
+}
+
+#[test]
+fn restore_keeps_the_warnings_that_it_does_not_solve() {
+    let mut world = world();
+    route(&mut world, "ops", ("severity", "ticket"), webhook());
+    let warning = |kind: WarningKind| MemberWarning { kind: kind.into(), ..Default::default() };
+    let warnings = [WarningKind::FilesRefused, WarningKind::StoreDeleted].map(warning).to_vec();
+    put_member(&mut world, MemberRecord { warnings, ..member(3) });
+    let restored = MemberRecord { id: 9, ..member(3) };
+
+    into_new_cluster(&mut world.state, world.index, "new", restored, world.time_us)
+        .expect("restored");
+
+    world.pass(S);
+    assert_eq!(told(&world), ["ProbityFilesRefused ticket ops"]);
+    let kept = &world.state.members.iter().next().expect("a member").warnings;
+    assert_eq!(*kept, [warning(WarningKind::FilesRefused)]);
 }
 
 #[test]

@@ -37,7 +37,7 @@ pub fn into_new_cluster(
     state: &mut State,
     index: u64,
     cluster_id: &str,
-    member: MemberRecord,
+    mut member: MemberRecord,
     restored_at_us: i64,
 ) -> Result<(), Refused> {
     let old = state.meta().cluster_id.clone();
@@ -62,7 +62,7 @@ pub fn into_new_cluster(
     }
     for id in state.members.iter().map(|m| m.id).collect::<Vec<_>>() {
         if let Some(gone) = state.members.remove(&crate::number_key(id)) {
-            warnings::update(state, &gone.name, &gone.warnings, &[]);
+            hand_over_warnings(state, &gone, &mut member);
         }
         state_differences::end(state, id);
         silent_members::end(state, id);
@@ -97,6 +97,23 @@ pub fn into_new_cluster(
     events::record(state, "cluster", "", "Cluster/cluster", reason);
     state.meta_mut().time_us = now;
     Ok(())
+}
+
+/// A restore solves only the loss of data. The member of the same name keeps the other warnings
+/// until it reports their end, as after a restart.
+fn hand_over_warnings(state: &mut State, gone: &MemberRecord, member: &mut MemberRecord) {
+    if gone.name != member.name {
+        warnings::update(state, &gone.name, &gone.warnings, &[]);
+        return;
+    }
+    let solved = [WarningKind::StoreDeleted, WarningKind::StateLost];
+    for warning in gone.warnings.iter().filter(|warning| !solved.contains(&warning.kind())) {
+        // A member and its replacement share their name.
+        if member.warnings.iter().all(|kept| kept.kind != warning.kind) {
+            member.warnings.push(warning.clone());
+        }
+    }
+    warnings::update(state, &gone.name, &gone.warnings, &member.warnings);
 }
 
 /// Records the open faults as ended, but not as undone.
