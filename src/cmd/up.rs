@@ -34,6 +34,7 @@ use probity_prober::ProberConfig;
 use probity_prober::config::SPOOL_AGE_MAX;
 use probity_prober::selfcheck::SelfCheckConfig;
 use probity_proto::names::HOST_LABEL;
+use probity_proto::text::shell_word;
 use probity_rpc::tls::TlsFiles;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Notify;
@@ -143,7 +144,7 @@ async fn run_system(mut args: UpArgs, job: Option<Job>) -> Outcome {
     }
     ended.map_err(|e| Fail::of(exit::NO, &e))?;
     if !is_job && outcome.is_ok() {
-        print_out!("stopped; `{} {again}` continues with the same data", invoked());
+        print_out!("stopped; `{} {again}` continues with the same data", shell_word(&invoked()));
     }
     outcome
 }

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use probity_coordinator::config::UpConfig;
+use probity_proto::text::shell_word;
 
 use super::left_over::AppliedList;
 use crate::Fail;
@@ -68,7 +69,7 @@ pub(super) fn arguments_to_continue(args: &UpArgs) -> String {
     const OF_ADD: [&str; 4] = ["--notify", "--format", "--slo", "--dir"];
     let mut typed = std::env::args().skip(1);
     if args.new.is_empty() {
-        return typed.collect::<Vec<_>>().join(" ");
+        return typed.map(|word| shell_word(&word)).collect::<Vec<_>>().join(" ");
     }
     let mut kept = Vec::new();
     while let Some(word) = typed.next() {
@@ -81,9 +82,9 @@ pub(super) fn arguments_to_continue(args: &UpArgs) -> String {
             && !word.starts_with("-f")
             && !["--", "-k", "--insecure"].contains(&flag)
         {
-            kept.push(word);
+            kept.push(shell_word(&word));
         }
     }
-    kept.extend(args.file.iter().map(|path| format!("-f {}", path.display())));
+    kept.extend(args.file.iter().map(|path| format!("-f {}", shell_word(&path.to_string_lossy()))));
     kept.join(" ")
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use probity_api::{AlertState, List, Object, Outcome, Probe, Slo, Verdict};
+use probity_proto::text::shell_word;
 use probity_proto::v1::Reason;
 
 use crate::client::api::{Api, parse};
@@ -34,13 +35,16 @@ pub(super) struct CommandHints {
 impl CommandHints {
     pub(super) fn new(settings: &Settings) -> CommandHints {
         let server = settings.server.iter().filter(|server| *server != SERVER);
-        let server = server.map(|server| format!(" --server {server}"));
-        let tls = settings.tls_dir.iter().map(|dir| format!(" --tls-dir {}", dir.display()));
+        let server = server.map(|server| format!(" --server {}", shell_word(server)));
+        let tls = settings
+            .tls_dir
+            .iter()
+            .map(|dir| format!(" --tls-dir {}", shell_word(&dir.to_string_lossy())));
         CommandHints { flags: server.chain(tls).collect(), has_login: settings.tls_dir.is_some() }
     }
 
     pub(super) fn of(&self, words: &str) -> String {
-        format!("{} {words}{}", invoked(), self.flags)
+        format!("{} {words}{}", shell_word(&invoked()), self.flags)
     }
 }
 
@@ -105,8 +109,10 @@ pub(super) async fn print(api: &mut Api, hints: &CommandHints, is_demo: bool, st
         suggest("gameday explore shop", "       # what does it need?");
     }
     if probes.items.is_empty() {
-        lines
-            .push(format!("  {} add URL    # no probes yet; the web page adds one too", invoked()));
+        lines.push(format!(
+            "  {} add URL    # no probes yet; the web page adds one too",
+            shell_word(&invoked())
+        ));
     }
     let is_service = std::env::var("SYSTEMD_EXEC_PID") == Ok(std::process::id().to_string());
     if !is_service {
@@ -188,4 +194,25 @@ fn slo_lines(item: &Object<Slo>, is_demo: bool) -> Vec<String> {
 /// Formats the window of a rule in the duration syntax of resources: "1m", not "60 s".
 fn window(length_s: f64) -> String {
     probity_proto::units::format_duration((length_s * 1e6) as u64)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn hints_are_quoted_for_a_shell() {
+        let settings = Settings {
+            server: vec!["[::1]:7601".to_owned()],
+            tls_dir: Some("my data/tls".into()),
+            namespace: String::new(),
+            namespace_given: false,
+            stale: false,
+            token: None,
+        };
+
+        let flags = CommandHints::new(&settings).flags;
+
+        assert_eq!(flags, " --server '[::1]:7601' --tls-dir 'my data/tls'");
+    }
 }
