@@ -136,6 +136,11 @@ impl<'a> Chooser<'a, '_> {
         } else {
             offers.iter().take(ranking::prober_count(self.placement)).copied().collect()
         };
+        if service_names::awaits_own_service(self.check)
+            && chosen.iter().all(|offer| offer.prober.is_invited)
+        {
+            chosen.extend(offers.iter().find(|offer| !offer.prober.is_invited).copied());
+        }
         let is_seen =
             chosen.iter().any(|o| o.ability != HostAbility::Unable && self.counts(o.prober));
         let is_searching = self.check.zones.as_ref().is_some_and(|zones| zones.is_searching);

@@ -1,17 +1,20 @@
 //! Keeps the check of a name such as `web.shop.svc` in one Kubernetes cluster. Each cluster has its
 //! own Service of that name, so other clusters must neither outvote an outage nor cause a page.
 //!
-//! The check runs on the installation's own probers, which have joined without an invitation. If it
-//! has neither succeeded nor been discovered there, it counts in the zone where it first succeeds.
-//! The own probers keep trying, because a probe is often applied before its Service is ready.
+//! The check runs on the installation's own probers, which have joined without an invitation.
+//! Another zone may take it only if no own prober exists, or if all own results are NXDOMAIN.
+//! An own prober keeps trying, because a probe is often applied before its Service. Any other
+//! result there, good or bad, brings the check back permanently.
 
-use probity_proto::ResourceKind;
 use probity_proto::host_scope::is_kubernetes_service;
+use probity_proto::reason::Class;
 use probity_proto::v1::discovery::Source;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::{CheckRecord, Placement, Reason, ServiceCluster};
+use probity_proto::{ResourceKind, zone};
 
 use crate::addresses;
+use crate::checks::assign::SlotSpan;
 use crate::checks::zones::record;
 use crate::ranking::{self, Candidate};
 use crate::state::{Rule, State, resource_key};
@@ -29,29 +32,75 @@ pub(super) fn update(state: &mut State, fleet: &[Candidate], name: &str) {
         return;
     }
     let Some(check) = state.checks.get(name) else { return };
+    let cluster =
+        if applies_to(check) { find_cluster(state, fleet, check) } else { ServiceCluster::Any };
+    store(state, name, cluster);
+}
+
+/// Reads the zones' records too, because a check can be older than this rule.
+fn find_cluster(state: &State, fleet: &[Candidate], check: &CheckRecord) -> ServiceCluster {
     let known = record::service_cluster(check);
-    let cluster = if !applies_to(check) {
-        ServiceCluster::Any
-    } else if known == ServiceCluster::Own || is_in_own_cluster(state, fleet, check) {
+    let usual = Placement::default();
+    let own = || fleet.iter().filter(|prober| !prober.is_invited && prober.is_wanted(&usual));
+    let own_zones = || own().filter_map(|prober| record::find(check, &prober.zone));
+    let has_own = own().next().is_some();
+    if known == ServiceCluster::Own
+        || has_own && is_discovered_in_own_cluster(state, check)
+        || own_zones().any(|zone| zone.worked_at_us != 0)
+    {
         ServiceCluster::Own
+    } else if known == ServiceCluster::Other
+        || !has_own && fleet.iter().any(|prober| prober.is_invited)
+        || own_zones().any(|zone| zone.obstacle() == Reason::DnsNxdomain)
+    {
+        ServiceCluster::Other
     } else {
         ServiceCluster::Unconfirmed
-    };
-    if cluster != known
-        && let Some(zones) = state.checks.get_mut(name).and_then(|check| check.zones.as_mut())
-    {
-        zones.set_service_cluster(cluster);
     }
 }
 
-fn is_in_own_cluster(state: &State, fleet: &[Candidate], check: &CheckRecord) -> bool {
-    let Some(placement) = &check.placement else { return false };
-    let is_discovered = is_discovered_in_own_cluster(state, check);
-    let mut own =
-        fleet.iter().filter(|p| !p.is_invited && p.fits(placement) && p.is_wanted(placement));
-    own.any(|prober| {
-        is_discovered || record::find(check, &prober.zone).is_some_and(|z| z.worked_at_us != 0)
-    })
+/// Learns the cluster from the runs of an own prober. Returns whether it has changed.
+pub(super) fn learn(state: &mut State, span: &SlotSpan<'_>) -> bool {
+    let a = span.assignment;
+    let Some(check) = state.checks.get(&a.check) else { return false };
+    if matches!(record::service_cluster(check), ServiceCluster::Any | ServiceCluster::Own)
+        || check.generation != a.generation
+        || span.reason.class() == Class::Missed
+        || !state.probers.holds(&a.prober)
+        || state.invited.holds(&a.prober)
+    {
+        return false;
+    }
+    let is_absent = span.reason == Reason::DnsNxdomain;
+    store(state, &a.check, if is_absent { ServiceCluster::Other } else { ServiceCluster::Own })
+}
+
+/// Whether these are late runs from another cluster, which has lost the check.
+pub(super) fn is_foreign(state: &State, span: &SlotSpan<'_>) -> bool {
+    let a = span.assignment;
+    state.invited.holds(&a.prober)
+        && state.checks.get(&a.check).map(record::service_cluster) == Some(ServiceCluster::Own)
+}
+
+/// Returns whether the cluster has changed.
+fn store(state: &mut State, name: &str, cluster: ServiceCluster) -> bool {
+    if state.checks.get(name).map(record::service_cluster) == Some(cluster) {
+        return false;
+    }
+    let own = state.probers.iter().filter(|prober| !state.invited.holds(&prober.name));
+    let own_zones: Vec<String> = own.map(|prober| zone::of(prober).to_owned()).collect();
+    let Some(zones) = state.checks.get_mut(name).and_then(|check| check.zones.as_mut()) else {
+        return false;
+    };
+    zones.set_service_cluster(cluster);
+    if cluster == ServiceCluster::Own {
+        // The success of another Service must not keep the own failures from counting.
+        for zone in zones.all.iter_mut().filter(|zone| !own_zones.contains(&zone.name)) {
+            zone.worked_at_us = 0;
+            zone.fast_us = 0;
+        }
+    }
+    true
 }
 
 fn is_discovered_in_own_cluster(state: &State, check: &CheckRecord) -> bool {
@@ -73,20 +122,15 @@ pub(super) fn restrict<'a>(
         return probers;
     }
     let worked = record::all(check).iter().filter(|zone| zone.worked_at_us != 0);
-    if cluster == ServiceCluster::Own {
+    if cluster != ServiceCluster::Other {
         probers.retain(|prober| !prober.is_invited);
     } else if let Some(first) = worked.min_by_key(|zone| zone.worked_at_us) {
-        probers
-            .retain(|p| p.zone == first.name || !p.is_invited && !record::counts(check, &p.zone));
-    } else if awaits_own_run(check, &probers) {
-        probers.retain(|prober| !prober.is_invited);
+        probers.retain(|prober| prober.zone == first.name || !prober.is_invited);
     }
     probers
 }
 
-/// Whether an own prober can run a new check, and none has failed yet.
-fn awaits_own_run(check: &CheckRecord, probers: &[&Candidate]) -> bool {
-    let is_unable = |host: &str| record::of_host(check, host).is_some_and(Reason::is_inability);
-    check.zones.as_ref().is_some_and(|zones| !zones.is_searching)
-        && probers.iter().any(|prober| !prober.is_invited && !is_unable(&prober.host))
+/// Whether an own prober must keep trying a check, even beyond its `count`.
+pub(super) fn awaits_own_service(check: &CheckRecord) -> bool {
+    record::service_cluster(check) == ServiceCluster::Other && applies_to(check)
 }

@@ -5,6 +5,7 @@ use probity_proto::v1::*;
 use probity_proto::zone::ZONES_MAX;
 
 use super::choice::Choice;
+use super::service_names;
 use crate::checks::assign::{self, SlotSpan};
 use crate::checks::zones::{learning, record};
 use crate::ranking::Candidate;
@@ -17,7 +18,11 @@ const FORMER_ZONES_MAX: usize = 2 * ZONES_MAX;
 
 /// Learns from runs, before they are counted.
 pub(super) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
-    if learning::learn(state, span) {
+    if service_names::is_foreign(state, span) {
+        return;
+    }
+    let has_new_cluster = service_names::learn(state, span);
+    if learning::learn(state, span) || has_new_cluster {
         update(state, &span.assignment.check);
         state.current.misplaced.insert(span.assignment.check.clone());
     }

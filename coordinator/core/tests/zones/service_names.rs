@@ -9,6 +9,12 @@ use crate::common::*;
 /// The own prober `prod`, and the invited probers `staging` and `test`. Nothing has run yet.
 fn clusters(world: World, change: impl FnOnce(&mut ProbeSpec)) -> Places {
     let mut places = Places::of(world, &["prod"], Vec::new());
+    invite_others(&mut places);
+    put_service(&mut places, change);
+    places
+}
+
+fn invite_others(places: &mut Places) {
     for (id, name) in [("t-1", "staging"), ("t-2", "test")] {
         let labels = [("zone".to_owned(), name.to_owned())].into();
         let terms = Some(Invitation { labels, ..Invitation::default() });
@@ -17,12 +23,24 @@ fn clusters(world: World, change: impl FnOnce(&mut ProbeSpec)) -> Places {
         places.world.apply(Op::RecoverInvitation(RecoverInvitation { prober, invitation }));
         places.join(name);
     }
+}
+
+fn put_service(places: &mut Places, change: impl FnOnce(&mut ProbeSpec)) {
     places.world.put(vec![site("shop", |spec| {
         spec.targets[0].address = "web.shop.svc:80".to_owned();
         change(spec);
     })]);
-    places
 }
+
+/// The defaults, a written count, and a written quorum.
+const SETTINGS: [fn(&mut ProbeSpec); 3] = [
+    |_| {},
+    |spec| {
+        spec.placement = Some(once());
+        spec.verdict.get_or_insert_default().quorum = 1;
+    },
+    |spec| spec.verdict.get_or_insert_default().quorum = 1,
+];
 
 #[test]
 fn other_clusters_neither_page_nor_outvote_an_outage() {
@@ -39,7 +57,7 @@ fn service_of_another_cluster_stays_where_it_first_succeeds() {
     let mut places = clusters(World::new(), |_| {});
     places.set("prod", "", Reason::DnsNxdomain);
     places.set("staging", "", Reason::DnsNxdomain);
-    assert_eq!(places.run(300), NOTHING);
+    assert_told(places.run(300), &["NOTICE: zone prod does not count"]);
     places.set("staging", "", Reason::Good);
     places.set("test", "", Reason::ConnectRefused);
     assert_told(places.run(90), &["FIRING: shop is down"]);
@@ -48,12 +66,69 @@ fn service_of_another_cluster_stays_where_it_first_succeeds() {
 
 #[test]
 fn own_service_that_starts_late_gets_its_check_back() {
-    let mut places = clusters(World::new(), |_| {});
+    for setting in SETTINGS {
+        for (reason, expected) in
+            [(Reason::Good, &[][..]), (Reason::ConnectRefused, &["FIRING: shop is down"][..])]
+        {
+            let mut places = clusters(World::new(), setting);
+            places.set("prod", "", Reason::DnsNxdomain);
+            assert_told(places.run(300), &["NOTICE: zone prod does not count"]);
+            places.set("prod", "", reason);
+            assert_told(pages(places.run(90)), expected);
+            assert_eq!(places.world.runners(SHOP), ["prod"]);
+        }
+    }
+}
+
+#[test]
+fn own_service_that_fails_from_its_first_run_pages() {
+    for setting in SETTINGS {
+        for reason in [Reason::ConnectRefused, Reason::DnsTimeout, Reason::DnsNoAddress] {
+            let mut places = clusters(World::new(), setting);
+            places.set("prod", "", reason);
+            assert_told(places.run(90), &["FIRING: shop is down"]);
+            assert_eq!(places.world.runners(SHOP), ["prod"]);
+        }
+    }
+}
+
+#[test]
+fn joining_cluster_does_not_resolve_the_page() {
+    let mut places = Places::of(World::new(), &["prod"], Vec::new());
+    put_service(&mut places, |_| {});
     places.fail(&["prod"]);
-    assert_told(places.run(300), &["NOTICE: zone prod does not count"]);
-    places.fail(&[]);
+    assert_told(places.run(90), &["FIRING: shop is down"]);
+    invite_others(&mut places);
+    assert_eq!(places.run(300), NOTHING);
+    assert_eq!(places.world.verdict(SHOP), Verdict::Down);
+}
+
+#[test]
+fn headless_service_that_loses_its_pods_pages() {
+    let mut places = clusters(World::new(), |_| {});
     places.run(60);
-    assert_eq!(places.world.runners(SHOP), ["prod"]);
+    places.set("prod", "", Reason::DnsNxdomain);
+    assert_told(places.run(90), &["FIRING: shop is down"]);
+}
+
+#[test]
+fn new_check_waits_for_a_disconnected_own_prober() {
+    let mut places = clusters(World::new(), |_| {});
+    places.world.leave(&["prod"]);
+    places.run(180);
+    assert!(places.world.state.blind_checks.get(SHOP).is_some());
+}
+
+#[test]
+fn first_own_prober_takes_the_check_from_other_clusters() {
+    let mut places = Places::of(World::new(), &[], Vec::new());
+    invite_others(&mut places);
+    put_service(&mut places, |_| {});
+    places.run(60);
+    assert_eq!(places.world.verdict(SHOP), Verdict::Up);
+    places.fail(&["prod"]);
+    places.join("prod");
+    assert_told(places.run(120), &["FIRING: shop is down"]);
 }
 
 #[test]

@@ -12,7 +12,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use probity_proto::reason::Class;
-use probity_proto::run_steps::RunStep;
 use probity_proto::severity::{self, TICKET};
 use probity_proto::times::DAY_US;
 use probity_proto::v1::alert_evidence::Problem;
@@ -77,8 +76,7 @@ pub(crate) fn tell(state: &mut State, name: &str) {
     let zones = view::of_check(state, check).into_iter();
     let untold =
         zones.filter_map(|view| Some((view.zone.to_owned(), reason(state, check, &view)?)));
-    let untold: Vec<(String, Reason)> =
-        untold.filter(|(_, reason)| !is_foreign_service(check, *reason)).collect();
+    let untold: Vec<(String, Reason)> = untold.collect();
     if untold.is_empty() {
         return;
     }
@@ -93,12 +91,6 @@ pub(crate) fn tell(state: &mut State, name: &str) {
         }
         record::change(state, name, &zone, |known| known.is_told = true);
     }
-}
-
-/// Whether a run fails as expected, because only another Kubernetes cluster has its Service.
-fn is_foreign_service(check: &CheckRecord, reason: Reason) -> bool {
-    record::service_cluster(check) == ServiceCluster::Unconfirmed
-        && matches!(reason.step(), Some(RunStep::Dns))
 }
 
 /// A quick test, because each round asks about all checks.

@@ -129,8 +129,7 @@ fn should_search(check: &CheckRecord, reason: Reason) -> bool {
     reason.class() == Class::Bad
         && check.zones.as_ref().is_some_and(|zones| !zones.is_searching)
         && !record::has_worked(check)
-        && (!record::is_chosen(check)
-            || record::service_cluster(check) == ServiceCluster::Unconfirmed)
+        && !record::is_chosen(check)
         && (record::is_safe_to_repeat(check)
             || matches!(reason.step(), Some(RunStep::Dns | RunStep::Connect)))
 }

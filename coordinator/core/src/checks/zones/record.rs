@@ -108,7 +108,9 @@ pub(crate) fn change(
 
 /// Whether a person has chosen the places of a check, which then count from their first run.
 pub(crate) fn is_chosen(check: &CheckRecord) -> bool {
-    check.zones.as_ref().is_none_or(|zones| zones.has_quorum)
+    // A quorum must not give a vote to a cluster that lacks the Service.
+    let is_elsewhere = service_cluster(check) == ServiceCluster::Other;
+    check.zones.as_ref().is_none_or(|zones| zones.has_quorum && !is_elsewhere)
         || check.placement.as_ref().is_some_and(|p| !p.zones.is_empty() || ranking::has_selector(p))
         || bugs::is_active(Bug::NewZoneCounts)
 }
