@@ -214,7 +214,7 @@ fn zone_has_one_ticket_until_its_probes_list_other_zones() {
     places.run(1_200);
 
     places.world.put(vec![site("nas", |_| {})]);
-    assert_told(places.run(1_200), &["NOTICE: zone vps does not count for 2 checks, such as nas"]);
+    assert_told(places.run(1_200), &["NOTICE: zone vps does not count for 2 checks: nas"]);
 
     let listed =
         |spec: &mut ProbeSpec| spec.placement.get_or_insert_default().zones = vec!["office".into()];
@@ -222,6 +222,35 @@ fn zone_has_one_ticket_until_its_probes_list_other_zones() {
     assert_eq!(places.run(30), NOTHING);
     places.world.put(vec![site("nas", listed)]);
     assert_told(places.run(30), &["ENDED"]);
+}
+
+#[test]
+fn later_check_replaces_a_recent_ticket_with_the_current_list() {
+    let mut places = Places::healthy(&["office"], shop());
+    places.fail(&["vps"]);
+    places.join("vps");
+    assert_told(places.run(200), &["NOTICE: zone vps does not count for 1 check: shop"]);
+
+    places.set("vps", "shop", Reason::Good);
+    places.world.put(vec![site("nas", |_| {})]);
+
+    assert_told(places.run(420), &["NOTICE: zone vps does not count for 1 check: nas"]);
+    assert_eq!(places.run(1_200), NOTHING);
+}
+
+#[test]
+fn ticket_about_a_zone_is_an_alert_until_it_ends() {
+    let mut places = Places::healthy(&["office"], shop());
+    let listed = |places: &Places| {
+        places.world.state.alerts.iter().filter(|alert| alert.rule == "zone-not-counted").count()
+    };
+    places.fail(&["vps"]);
+    places.join("vps");
+    places.run(1_200);
+    assert_eq!(listed(&places), 1);
+    places.fail(&[]);
+    places.run(60);
+    assert_eq!(listed(&places), 0);
 }
 
 #[test]

@@ -12,10 +12,12 @@ use super::permit::episodes_mut;
 use crate::alerting::HasSource;
 use crate::checks::assign::SlotSpan;
 use crate::slo::bad_runs;
-use crate::state::State;
+use crate::state::{Rule, State};
 
 /// An alert names this many of its blind checks.
 const EXAMPLES_MAX: usize = 3;
+/// A notice names this many of the checks for which a zone does not count.
+pub(crate) const NAMED_MAX: usize = 10;
 
 /// Counts the runs of `span`, unless the failure is over.
 pub(crate) fn count_runs(state: &mut State, id: &str, span: &SlotSpan<'_>, class: Class) {
@@ -102,13 +104,27 @@ pub(crate) fn convert_to_facts(
     }
 }
 
+/// Replaces the list of the checks for which a zone does not count.
+pub(crate) fn set_uncounted_checks(state: &mut State, id: &str, notice: UncountedZone) {
+    if let Some(evidence) = episodes_mut(state).get_mut(id).and_then(|e| e.evidence.as_mut()) {
+        evidence.problem = Some(Problem::UncountedZone(notice));
+    }
+}
+
 /// Adds a check to the notice about a zone that does not count for it.
 pub(crate) fn add_uncounted_check(state: &mut State, id: &str, example: uncounted_zone::Example) {
-    const NAMED_MAX: usize = 10;
+    let is_later = state.follows(Rule::ZoneTicketStays)
+        && state.episodes.get(id).is_some_and(|episode| episode.fired_at_us < state.now());
     let evidence = episodes_mut(state).get_mut(id).and_then(|episode| episode.evidence.as_mut());
     if let Some(Problem::UncountedZone(told)) = evidence.and_then(|e| e.problem.as_mut()) {
         told.checks += 1;
-        if told.examples.len() < NAMED_MAX && !told.examples.contains(&example) {
+        told.namespace_checks = 0;
+        if is_later {
+            told.has_additions = true;
+            told.examples.retain(|known| *known != example);
+            told.examples.insert(0, example);
+            told.examples.truncate(NAMED_MAX);
+        } else if told.examples.len() < NAMED_MAX && !told.examples.contains(&example) {
             told.examples.push(example);
         }
     }

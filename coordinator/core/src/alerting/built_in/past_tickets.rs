@@ -11,13 +11,13 @@ use crate::alerting::conditions::past_outages::{is_failing, outage_of};
 use crate::alerting::muting::hours;
 use crate::checks::zones::record;
 use crate::state::{Rule, State};
-use crate::table::pair_prefix;
+use crate::table::{pair_prefix, path_key};
 
-pub(super) const OPEN_US: i64 = 15 * 60 * 1_000_000;
+const OPEN_US: i64 = 15 * 60 * 1_000_000;
 const OPEN_MAX_US: i64 = 3 * DAY_US;
 
 /// When a ticket resolves: its time counts from its delivery, which a route can delay for a week.
-fn end_us(state: &State, ticket: &EpisodeRecord) -> i64 {
+pub(super) fn end_us(state: &State, ticket: &EpisodeRecord) -> i64 {
     if !hours::waiting(state, ticket).is_empty() {
         return i64::MAX;
     }
@@ -55,7 +55,15 @@ pub(crate) fn resolve_due(state: &mut State) {
     let due = open(state).filter(|episode| {
         end_us(state, episode) <= state.now() && !ignores_failures(state, episode)
     });
-    for id in due.map(|episode| episode.id.clone()).collect::<Vec<_>>() {
-        episodes::resolve(state, &id);
+    for ticket in due.cloned().collect::<Vec<_>>() {
+        resolve(state, &ticket);
     }
+}
+
+/// Resolves a ticket, and removes it from the list of alerts.
+pub(super) fn resolve(state: &mut State, ticket: &EpisodeRecord) {
+    if regional::notice_of(ticket).is_some() {
+        state.alerts.remove(&path_key([&ticket.namespace, &ticket.slo, &ticket.rule]));
+    }
+    episodes::resolve(state, &ticket.id);
 }

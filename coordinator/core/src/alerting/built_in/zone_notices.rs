@@ -1,9 +1,9 @@
 //! The notice `ProbityZoneNotCounted`: some checks do not work from a zone, or are always slow
 //! there.
 //!
-//! Each receiver that would get a ticket of these probes gets one notice for the zone. The notice
-//! is an episode without an alert. `past_tickets.rs` ends it when the checks succeed there, or no
-//! longer run there.
+//! Each receiver that would get a ticket of these probes gets one notice for the zone. Each round
+//! updates its list. An update notifies no one, so a notice with later checks is replaced.
+//! `past_tickets.rs` ends it when the checks succeed there, or no longer run there.
 //!
 //! After a restore or a return to an old copy, a check may have worked in a zone during the lost
 //! time. Its notice is then a page (rule R17). The zone still does not count, or a private target
@@ -11,6 +11,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use probity_proto::key;
 use probity_proto::reason::Class;
 use probity_proto::severity::{self, TICKET};
 use probity_proto::times::DAY_US;
@@ -36,6 +37,8 @@ const GATHER_US: i64 = 120 * 1_000_000;
 const RUNS_MIN: u32 = 3;
 /// A check with a long interval gets its ticket after this time, with fewer runs.
 const WAIT_MAX_US: i64 = 900 * 1_000_000;
+/// A notice with later checks is replaced at this age, which limits the rate of notifications.
+const REPLACE_US: i64 = 300 * 1_000_000;
 /// How long new assignments are doubted after a loss of data. People apply lost probes meanwhile.
 const DOUBT_US: i64 = DAY_US;
 
@@ -172,24 +175,113 @@ fn open_notice(
     let slo = format!("fleet:{kind}-{:x}", ranking::score(zone, &receiver));
     let alert = AlertRecord { slo, ..notice.record() };
     let prefix = format!("{}#", &*alert.key());
-    let mut about = about.clone();
-    let open = state.episodes.prefix(&prefix).find(|e| e.resolved_at_us == 0).cloned();
-    if let Some(open) = open {
-        let is_recent = state.now() - open.fired_at_us < past_tickets::OPEN_US;
-        if is_recent || !state.follows(Rule::ZoneTicketStays) {
-            return open.id;
-        }
-        // An addition to an old ticket would notify no one.
-        about.checks = regional::notice_of(&open).map_or(0, |notice| notice.checks);
-        episodes::end(state, &open.id, Ending::Replaced);
+    if let Some(open) = state.episodes.prefix(&prefix).find(|e| e.resolved_at_us == 0) {
+        return open.id.clone();
     }
     let mut labels = notice.labels();
     if !receiver.is_empty() {
         labels.insert("receiver".to_owned(), receiver.clone());
     }
-    let problem = Problem::UncountedZone(about);
+    let problem = Problem::UncountedZone(about.clone());
     let id = episodes::open(state, &alert, labels, BTreeMap::new(), problem.into());
     let inheritance = Inheritance { receiver, routes: Vec::new(), round: zone.to_owned() };
     decisions::inherit(state, &id, Vec::new(), inheritance);
     id
+}
+
+/// Updates the open notices at the end of a round.
+pub(crate) fn refresh(state: &mut State) {
+    if !state.follows(Rule::ZoneTicketStays) {
+        return;
+    }
+    let open = past_tickets::open(state).filter(|ticket| regional::notice_of(ticket).is_some());
+    for ticket in open.cloned().collect::<Vec<_>>() {
+        list_as_alert(state, &ticket.id);
+        refresh_notice(state, &ticket);
+    }
+}
+
+fn list_as_alert(state: &mut State, id: &str) {
+    let Some(ticket) = state.episodes.get(id) else { return };
+    let Some(about) = regional::notice_of(ticket) else { return };
+    let alert = AlertRecord {
+        slo: ticket.slo.clone(),
+        state: AlertState::Firing as i32,
+        since_us: ticket.fired_at_us,
+        episode: id.to_owned(),
+        ..alert_of(&ticket.namespace, about).record()
+    };
+    if state.alerts.get(&alert.key()) != Some(&alert) {
+        state.alerts.put(alert);
+    }
+}
+
+fn refresh_notice(state: &mut State, ticket: &EpisodeRecord) {
+    let Some(old) = regional::notice_of(ticket) else { return };
+    let receiver = ticket.inheritance.as_ref().map_or("", |from| from.receiver.as_str());
+    let mut new = current_list(state, &ticket.namespace, old, receiver);
+    if new.checks == 0 {
+        // The notice keeps its last list, because its delivery may still be pending.
+        if past_tickets::end_us(state, ticket) <= state.now() {
+            past_tickets::resolve(state, ticket);
+        }
+    } else if new.has_additions && state.now() - ticket.fired_at_us >= REPLACE_US {
+        new.has_additions = false;
+        episodes::end(state, &ticket.id, Ending::Replaced);
+        let id = open_notice(state, &ticket.namespace, &new, receiver.to_owned());
+        list_as_alert(state, &id);
+    } else if new != *old {
+        observations::set_uncounted_checks(state, &ticket.id, new);
+    }
+}
+
+/// The notice `old` with the checks that qualify now. Named checks keep their order.
+fn current_list(
+    state: &State,
+    namespace: &str,
+    old: &UncountedZone,
+    receiver: &str,
+) -> UncountedZone {
+    let checks = state.checks.prefix(&key::prefix(&[namespace]));
+    let mut listed: Vec<(&CheckRecord, Reason)> =
+        checks.filter_map(|check| Some((check, listed_reason(state, check, &old.zone)?))).collect();
+    let namespace_checks = listed.len() as u64;
+    // Matching the routes of each check is too slow for every round.
+    if namespace_checks != 0 && namespace_checks == old.namespace_checks {
+        return old.clone();
+    }
+    if old.is_doubted {
+        listed.retain(|(check, reason)| {
+            reason.class() == Class::Bad && is_doubted(state, check, &old.zone)
+        });
+    }
+    if !receiver.is_empty() {
+        listed.retain(|(check, _)| audiences(state, check, old).contains(receiver));
+    }
+    listed.sort_by_cached_key(|(check, _)| {
+        old.examples.iter().position(|named| named.probe == check.probe).unwrap_or(usize::MAX)
+    });
+    let mut examples = Vec::new();
+    for (check, reason) in &listed {
+        let example = Example { probe: check.probe.clone(), reason: *reason as i32 };
+        if examples.len() < observations::NAMED_MAX && !examples.contains(&example) {
+            examples.push(example);
+        }
+    }
+    UncountedZone { checks: listed.len() as u64, examples, namespace_checks, ..old.clone() }
+}
+
+/// Why a zone still does not count for a check that was added to its notices.
+fn listed_reason(state: &State, check: &CheckRecord, zone: &str) -> Option<Reason> {
+    let known = record::find(check, zone).filter(|known| known.is_placed && known.is_told)?;
+    if !record::counts(check, zone) && known.obstacle() != Reason::Good {
+        return Some(known.obstacle());
+    }
+    if known.vote() == ZoneVote::None
+        && let Some(view) = view::of_check(state, check).into_iter().find(|view| view.zone == zone)
+        && let Condition::CannotRun(reason) = view.condition
+    {
+        return Some(reason);
+    }
+    is_far(check, zone).then_some(Reason::Good)
 }

@@ -191,6 +191,7 @@ pub(crate) fn continue_round(state: &mut State) {
         watch.round_at_us = next_round_us(state);
         watch.is_put_off = false;
         blind::forget_ended(state);
+        zone_notices::refresh(state);
         past_tickets::resolve_due(state);
     }
     state.meta_mut().watch = Some(watch);
