@@ -222,3 +222,41 @@ fn new_receiver_takes_over_the_resolve_of_a_deleted_one() {
     assert!(outbox::due(&row(&world), world.time_us));
     assert!(world.state.deleted_receivers.is_empty());
 }
+
+/// Delivers only the due notification in this stage, and returns its episode.
+fn deliver_only(world: &mut World, stage: outbox::stage::Stage) -> String {
+    report_for(world, 1, Reason::ConnectRefused);
+    let at_us = world.time_us;
+    let is_meant =
+        |row: &&OutboxRecord| outbox::due(row, at_us) && outbox::stage::Stage::of(row) == stage;
+    let row = world.state.outbox.iter().find(is_meant).cloned().expect("it is due");
+    let OutboxRecord { episode, receiver, revision, .. } = row.clone();
+    let sent = EffectDone { episode, receiver, revision, at_us, ..EffectDone::default() };
+    let done = vec![EffectDone { delivered: true, ..sent }];
+    world.apply(Op::EffectsDone(EffectsDone { done }));
+    row.episode
+}
+
+#[test]
+fn firing_alert_is_repeated_only_after_a_late_resolve() {
+    use outbox::stage::Stage::{Firing, Resolving};
+    for (receiver, messages) in [
+        (webhook("http://a.example"), vec![Firing, Resolving, Firing]),
+        (webhook("http://a.example"), vec![Resolving, Firing]),
+        (pager(Receiver::Slack(Default::default())), vec![Firing, Resolving, Firing]),
+        (pager(Receiver::Pagerduty(Default::default())), vec![Firing, Resolving]),
+    ] {
+        let mut world = world(receiver);
+        report_for(&mut world, 30, Reason::ConnectRefused);
+        let old = deliver_only(&mut world, Firing);
+        report_for(&mut world, 400, Reason::Good);
+        answer(&mut world, false, false);
+        report_for(&mut world, 30, Reason::ConnectRefused);
+
+        for stage in messages {
+            assert_eq!(deliver_only(&mut world, stage) == old, stage == Resolving);
+        }
+
+        assert_eq!(world.state.outbox.iter().find(|row| outbox::due(row, i64::MAX)), None);
+    }
+}

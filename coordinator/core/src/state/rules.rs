@@ -95,6 +95,8 @@ rules! {
     TypedSettings = 6;
     /// A chat gets one resolve for an outage, however often its alert has fired.
     OneResolve = 6;
+    /// A firing alert is sent again after the late resolve of an earlier episode.
+    RepeatAfterLateResolve = 6;
     /// A deleted receiver still gets the resolves of its open alerts.
     ResolvesOutliveReceiver = 6;
     /// A vote keeps a series of runs, and fewer details of good runs. No decision depends on this.

@@ -112,7 +112,9 @@ impl Delivery {
                 name += &self.row.revision.to_string();
             }
         }
-        if event != Event::Firing && self.row.noticed_at_us != 0 {
+        // A receiver must not drop a repeat after a late resolve as a duplicate.
+        let is_repeat = self.event() == Event::Firing && self.row.delivered_revision != 0;
+        if (event != Event::Firing || is_repeat) && self.row.noticed_at_us != 0 {
             name += &format!("\n{}", self.row.noticed_at_us);
         }
         hash(&name)

@@ -433,3 +433,14 @@ fn bad_news_leads_a_resolve() {
 
     assert_eq!(heading, "STILL FAILING: web; RESOLVED: db");
 }
+
+#[test]
+fn repeat_after_a_late_resolve_has_a_new_id() {
+    let first = delivery(Receiver::Webhook(Default::default()), &[]);
+    let mut repeat = first.clone();
+    repeat.row.delivered_revision = 1;
+    repeat.row.noticed_at_us = first.episode.fired_at_us + 1;
+
+    assert_ne!(repeat.id_of(repeat.event()), first.id_of(first.event()));
+    assert_ne!(json_of(&repeat)["id"], json_of(&first)["id"]);
+}

@@ -7,6 +7,7 @@
 //! A new entry is held back until `pages/` releases it. `stage.rs` has the stages of an entry.
 
 pub mod deleted_receivers;
+mod late_resolves;
 pub mod late_sends;
 pub mod overdue;
 pub mod patience;
@@ -120,6 +121,7 @@ pub(crate) fn cover(state: &mut State, key: &str, by: Box<OutboxRecord>) {
     advance(state, key, Transition::Cover(by));
     if let Some(row) = state.outbox.get(key).cloned() {
         record_notified(state, &row, state.now());
+        late_resolves::correct(state, &row);
     }
 }
 
@@ -271,6 +273,9 @@ pub(crate) fn on_effects_done(state: &mut State, done: &[EffectDone]) {
         let row = row.clone();
         if is_news && row.notice() == Notice::State {
             on_state_known(state, &row, &unhandled);
+        }
+        if is_news && row.resolved {
+            late_resolves::correct(state, &row);
         }
         if row.given_up {
             undelivered::record_given_up(state, &row);
