@@ -307,6 +307,12 @@ fn covered_receivers(
             .ok_or_else(|| format!("receiver {receiver} does not exist in namespace {namespace}"));
     }
     if !namespace.is_empty() {
+        if lacks_route(state, namespace) {
+            return Err(format!(
+                "the alerts of namespace {namespace} cannot notify anybody: apply a Receiver and \
+                 a Route that names it"
+            ));
+        }
         let all = state.resources.prefix(&key::prefix(&[ResourceKind::Receiver.name(), namespace]));
         return Ok(all.filter_map(|r| found(namespace, &r.name)).collect());
     }
@@ -320,6 +326,22 @@ fn covered_receivers(
         covered.extend(route.receivers.iter().filter_map(|r| found(&resource.namespace, r)));
     }
     Ok(covered)
+}
+
+/// Whether a namespace is meant to send notifications, but has no route. A namespace whose alerts
+/// only Prometheus scrapes has neither a receiver nor an open notification.
+fn lacks_route(state: &State, namespace: &str) -> bool {
+    let all = |kind: ResourceKind| state.resources.prefix(&key::prefix(&[kind.name(), namespace]));
+    if all(ResourceKind::Route).next().is_some() {
+        return false;
+    }
+    if all(ResourceKind::Receiver).next().is_none() {
+        return state.outbox.prefix(&key::prefix(&[namespace])).any(|row| !row.resolved);
+    }
+    all(ResourceKind::Slo).chain(all(ResourceKind::Probe)).any(|resource| {
+        matches!(&resource.spec, Some(Spec::Slo(slo)) if !slo.no_alerts)
+            || matches!(&resource.spec, Some(Spec::Probe(probe)) if !probe.alerts.is_empty())
+    })
 }
 
 /// Checks that alerts can be delivered to the receivers in `covered`. The error names a broken

@@ -188,3 +188,29 @@ fn cluster_switch_is_silent_if_no_receiver_can_be_notified() {
     // Stuck deliveries to a deleted receiver do not count.
     assert!(checked(&state(&both[..1], &[("search", "chat", 9)]), &switch("", "")).is_ok());
 }
+
+#[test]
+fn namespace_without_a_route_stops_its_switch_unless_it_is_only_scraped() {
+    let mut state = state(&[("shop", "pager")], &[]);
+    let calls = |state: &State| checked(state, &switch("shop", "")).is_ok();
+    state.resources.remove(&resource_key("Route", "shop", "pager"));
+    assert!(calls(&state), "it has no alert rules");
+
+    state.resources.put(Resource {
+        kind: "SLO".to_owned(),
+        namespace: "shop".to_owned(),
+        name: "web".to_owned(),
+        spec: Some(Spec::Slo(Default::default())),
+        ..Resource::default()
+    });
+    assert!(!calls(&state), "its receiver gets nothing");
+
+    state.resources.remove(&resource_key("Receiver", "shop", "pager"));
+    assert!(calls(&state), "Prometheus may scrape its alerts");
+
+    for resolved in [false, true] {
+        let episode = "shop/web/fast#1".to_owned();
+        state.outbox.put(OutboxRecord { episode, resolved, ..OutboxRecord::default() });
+        assert_eq!(calls(&state), resolved, "an alert has lost its receiver");
+    }
+}
