@@ -229,3 +229,25 @@ fn longest_look_of_a_large_review() {
         assert!(*took <= QUERY_TIME_MAX, "one piece took {took:?}");
     }
 }
+
+#[test]
+fn deleted_route_causes_a_warning_only_about_probes_that_stay() {
+    let mut state = State::new();
+    let mut keys = Vec::new();
+    for (kind, spec) in [
+        ("Receiver", "{webhook: {url: 'http://127.0.0.1:9/'}}"),
+        ("Route", "{receivers: [x]}"),
+        ("Probe", "{target: 'http://a/', alerts: [{downFor: 5m}]}"),
+    ] {
+        let text =
+            format!("apiVersion: probity/v1\nkind: {kind}\nmetadata: {{name: x}}\nspec: {spec}");
+        state.resources.put(parsed(&text).resources.remove(0).resource);
+        keys.push(ResourceKey { kind: kind.into(), namespace: "default".into(), name: "x".into() });
+    }
+
+    for (keys, warns) in [(keys[..2].to_vec(), true), (keys, false)] {
+        let begun = Review::of_delete(&DeleteRequest::default(), keys, &Admitted::local());
+        let notes = review(&state, begun.expect("it has its bounds")).2.notes;
+        assert_eq!(notes.concat().contains("cannot notify anybody"), warns, "{notes:?}");
+    }
+}

@@ -370,6 +370,9 @@ pub fn silenced_rules(
     resource: &Resource,
     answers: &Answers,
 ) -> Vec<Note> {
+    if change.deletes(resource) {
+        return Vec::new();
+    }
     let mut after = of_resource(state, change, resource, answers);
     if after.iter().all(|rule| rule.obstacle.is_none()) {
         return Vec::new();
