@@ -12,7 +12,7 @@ const DETAIL_CHARS_MAX: usize = probity_core::bounds::TEXT_BYTES_MAX / size_of::
 #[derive(Debug, Default)]
 struct Known {
     found: BTreeMap<(WarningKind, String), MemberWarning>,
-    unexamined: BTreeSet<WarningKind>,
+    unexamined: BTreeSet<(WarningKind, String)>,
 }
 
 /// A handle on the warnings of one member.
@@ -34,7 +34,7 @@ impl Warnings {
     pub fn put(&self, kind: WarningKind, part: &str, warning: Option<MemberWarning>) {
         let mut known = self.lock();
         let key = (kind, part.to_owned());
-        known.unexamined.remove(&kind);
+        known.unexamined.remove(&key);
         known.found.remove(&key);
         if let Some(warning) = warning {
             let detail = warning.detail.chars().take(DETAIL_CHARS_MAX).collect();
@@ -44,15 +44,23 @@ impl Warnings {
 
     /// Keeps the stored warning of a kind until it is set again: a restart does not solve it.
     pub fn keep_until_set(&self, kind: WarningKind) {
-        self.lock().unexamined.insert(kind);
+        self.keep_part_until_set(kind, "");
+    }
+
+    /// Like [`Warnings::keep_until_set`]. The stored warning stays until each such part is set.
+    pub fn keep_part_until_set(&self, kind: WarningKind, part: &str) {
+        self.lock().unexamined.insert((kind, part.to_owned()));
     }
 
     /// Takes over the warnings that are kept from before the start.
     pub fn inherit(&self, stored: &[MemberWarning]) {
         let mut known = self.lock();
         for warning in stored {
-            if known.unexamined.remove(&warning.kind()) {
-                known.found.insert((warning.kind(), String::new()), warning.clone());
+            let parts = known.unexamined.iter().filter(|(kind, _)| *kind == warning.kind());
+            let parts: Vec<_> = parts.cloned().collect();
+            for key in parts {
+                known.unexamined.remove(&key);
+                known.found.insert(key, warning.clone());
             }
         }
     }
@@ -73,4 +81,26 @@ impl Warnings {
 /// Whether the member warns that the files of its store were deleted or replaced.
 pub fn has_lost_files(member: &MemberRecord) -> bool {
     member.warnings.iter().any(|warning| warning.kind() == WarningKind::StoreDeleted)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stored_warning_stays_until_each_part_is_set() {
+        let kind = WarningKind::HeartbeatFails;
+        let stored = [MemberWarning { kind: kind.into(), ..MemberWarning::default() }];
+        let warnings = Warnings::default();
+        warnings.keep_part_until_set(kind, "a");
+        warnings.keep_part_until_set(kind, "b");
+
+        warnings.set(kind, "a", None);
+        warnings.inherit(&stored);
+        assert_eq!(warnings.all(), stored);
+
+        warnings.set(kind, "b", None);
+        warnings.inherit(&stored);
+        assert_eq!(warnings.detail(kind), None);
+    }
 }

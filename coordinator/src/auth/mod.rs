@@ -112,7 +112,9 @@ impl Authorizer {
         connections: Arc<Connections>,
         stop: CancellationToken,
     ) -> Authorizer {
-        let warnings = AccessWarnings::start(node.clone(), stop.clone());
+        let warnings =
+            if open { AccessWarnings::without_login() } else { AccessWarnings::default() };
+        warnings.start(node.clone(), stop.clone());
         let list = AccessList::follow(node.clone(), connections, stop).await;
         Authorizer { node, open, list, openid: openid.map(Arc::new), warnings }
     }

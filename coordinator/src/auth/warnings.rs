@@ -24,6 +24,7 @@ const PROXY_KEPT: Duration = Duration::from_secs(86_400);
 struct Seen {
     credentials: Watch,
     has_resumed: bool,
+    lacks_login: bool,
     proxied_at: Option<Instant>,
 }
 
@@ -32,16 +33,19 @@ struct Seen {
 pub(super) struct AccessWarnings(Arc<Mutex<Seen>>);
 
 impl AccessWarnings {
+    /// For a server on which the stored warning about a proxy still applies.
+    pub(super) fn without_login() -> AccessWarnings {
+        AccessWarnings(Arc::new(Mutex::new(Seen { lacks_login: true, ..Seen::default() })))
+    }
+
     /// Updates the member's warnings until `stop` is cancelled.
-    pub(super) fn start(node: Node, stop: CancellationToken) -> AccessWarnings {
-        let handle = AccessWarnings::default();
-        let own = handle.clone();
+    pub(super) fn start(&self, node: Node, stop: CancellationToken) {
+        let own = self.clone();
         tokio::spawn(async move {
             while stop.run_until_cancelled(beat::wait(LOOK_EVERY)).await.is_some() {
                 own.publish(&node).await;
             }
         });
-        handle
     }
 
     fn lock(&self) -> MutexGuard<'_, Seen> {
@@ -104,6 +108,10 @@ impl AccessWarnings {
         let mut seen = self.lock();
         if !seen.has_resumed {
             seen.has_resumed = true;
+            let was_proxied = stored.iter().any(|one| one.kind() == WarningKind::ProxyWithoutLogin);
+            if was_proxied && seen.lacks_login {
+                seen.proxied_at = Some(Instant::now());
+            }
             seen.credentials.resume(stored.iter().flat_map(|warning| warning.credentials.clone()));
         }
         Some(seen.credentials.expiring(state, member, Timestamp::now().as_microsecond()))

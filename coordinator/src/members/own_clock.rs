@@ -18,19 +18,27 @@ const BEGINS_AFTER: Duration = Duration::from_secs(30);
 /// How long the clocks agree before it ends.
 const ENDS_AFTER: Duration = Duration::from_secs(10);
 
+/// A series of measurements with the same result.
+struct Streak {
+    differs: bool,
+    since: Instant,
+}
+
 pub(crate) async fn watch(node: Node, stop: CancellationToken) {
-    let mut is_warning = false;
-    let mut confirmed_at = Instant::now();
+    // The stored warning stays until the first streak is long enough.
+    let mut reported = None;
+    let mut streak: Option<Streak> = None;
     while stop.run_until_cancelled(beat::wait(LOOK_EVERY)).await.is_some() {
-        let Ok(off_us) = node.query(|_, live| live.status.clock_off_us).await else { continue };
+        let read = node.query(|_, live| (live.status.leader, live.status.clock_off_us));
+        let Ok((leader, off_us)) = read.await else { continue };
         let differs = off_us != 0;
-        let patience = if is_warning { ENDS_AFTER } else { BEGINS_AFTER };
-        if differs != is_warning && confirmed_at.elapsed() >= patience {
-            is_warning = differs;
+        let is_measured = differs || leader.is_some();
+        streak = streak.filter(|streak| is_measured && streak.differs == differs);
+        let since = streak.get_or_insert_with(|| Streak { differs, since: Instant::now() }).since;
+        let patience = if differs { BEGINS_AFTER } else { ENDS_AFTER };
+        if reported != Some(differs) && since.elapsed() >= patience {
+            reported = Some(differs);
             node.warnings().set(WarningKind::ClocksDiffer, "", differs.then(|| describe(off_us)));
-        }
-        if differs == is_warning {
-            confirmed_at = Instant::now();
         }
     }
 }

@@ -109,7 +109,7 @@ pub(crate) async fn run(
     let warn = |detail| node.warnings().set(WarningKind::HeartbeatFails, secret, detail);
     loop {
         next = next.follow(leadership.borrow_and_update().leading, Instant::now());
-        if next == NextCall::Never {
+        if next == NextCall::Never && has_other_leader(&node).await {
             failed_calls = 0;
             warn(None);
         }
@@ -149,6 +149,13 @@ pub(crate) async fn run(
             log_change(&config, problem.as_deref());
         }
     }
+}
+
+/// Whether another member has taken over the calls. A member that starts knows no leader yet.
+async fn has_other_leader(node: &Node) -> bool {
+    let read =
+        node.query(|_, live| live.status.leader.is_some_and(|id| id != live.status.identity.id));
+    read.await.unwrap_or(false)
 }
 
 /// A successor, if other members reach receivers of the switch that this leader does not.

@@ -19,9 +19,13 @@ impl Member {
             self.node.warnings().keep_until_set(WarningKind::FilesRefused);
         }
         self.node.warnings().keep_until_set(WarningKind::DiskSpaceLow);
+        self.node.warnings().keep_until_set(WarningKind::ClocksDiffer);
+        self.node.warnings().keep_until_set(WarningKind::ProxyWithoutLogin);
         let node = || self.node.clone();
         let (found, urgent) = watch::channel(Default::default());
         for switch in config.heartbeats.clone() {
+            let secret = &switch.url_secret_ref;
+            self.node.warnings().keep_part_until_set(WarningKind::HeartbeatFails, secret);
             let endpoints = notifier.endpoints.clone();
             self.spawn(heartbeat::run(
                 node(),

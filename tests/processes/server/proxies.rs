@@ -3,7 +3,7 @@
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
-use super::up::Up;
+use super::up::{Up, good_runs};
 use crate::harness::wait_for;
 
 /// Sends a request with exactly these headers, and returns the status of the response.
@@ -38,7 +38,7 @@ fn only_health_checks_and_the_tunnel_accept_any_host() {
 #[test]
 fn server_without_a_login_warns_about_a_proxy() {
     let up = Up::new();
-    let server = up.start(&[]);
+    let mut server = up.start(&[]);
 
     let headers = "Host: localhost\r\nX-Forwarded-For: 192.0.2.9\r\n";
     assert_eq!(status_of(&up, "GET /api/v1/status", headers), 200);
@@ -46,4 +46,14 @@ fn server_without_a_login_warns_about_a_proxy() {
     server.wait_for_line("X-Forwarded-For");
     let status = || up.admin().run(&["status"]).out;
     wait_for("the warning", || status().contains("X-Forwarded-For").then_some(()));
+
+    server.stop();
+    up.write("resources/web.yaml", &up.probe("web"));
+    let mut server = up.start(&[]);
+    wait_for("some runs", || (good_runs(&up.admin(), "web") >= 3).then_some(()));
+    assert!(status().contains("X-Forwarded-For"), "a restart does not end it");
+
+    server.stop();
+    let _server = up.start(&["--login"]);
+    wait_for("its end", || (!status().contains("X-Forwarded-For")).then_some(()));
 }
