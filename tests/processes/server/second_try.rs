@@ -120,3 +120,19 @@ fn rules_of_the_demo_do_not_stay_for_a_real_probe() {
     assert_eq!(left, [true, false, false], "{}", server.log());
     assert!(!server.log().contains("stays"), "{}", server.log());
 }
+
+#[test]
+fn add_says_how_to_apply_a_folder_that_up_does_not_read() {
+    let up = Up::new();
+    let site = Recorder::start();
+    let target = format!("tcp://{}", site.address);
+    let _server = up.start(&[]);
+
+    for flag in ["-otable", "-ojson", &format!("--server={}", up.admin().server)] {
+        let (code, said) = run_beside(&up, &["add", &target, "--dir", "other", flag]);
+
+        assert_eq!(code, 0, "{said}");
+        assert_eq!(said.matches("does not read other").count(), 1, "{said}");
+        assert!(said.contains("apply -f other"), "{said}");
+    }
+}

@@ -24,7 +24,7 @@ use probity_proto::text::shell_word;
 use probity_resources::chat::Chat;
 use serde::Serialize;
 
-use crate::args::{AddArgs, Global, NewFiles};
+use crate::args::{AddArgs, Format, Global, NewFiles};
 use crate::client::api::Api;
 use crate::client::local_up::{LocalFiles, LocalUp, possible_data_dirs};
 use crate::client::settings::{Contexts, Settings};
@@ -97,6 +97,15 @@ pub(crate) async fn run(args: AddArgs, global: &Global) -> Outcome {
         }
         lines
     });
+    let has_next_step =
+        is_one_host && matches!(global.output.format(), Format::Table | Format::Wide);
+    if !has_next_step
+        && confirmed.is_ok()
+        && dir.exists()
+        && let Some(up) = LocalFiles::find().filter(|up| !up.follows(dir))
+    {
+        print_err!("{}", next_step(dir, Some(&up)));
+    }
     confirmed.map(|_| ExitCode::SUCCESS)
 }
 
@@ -150,7 +159,12 @@ fn next_step(dir: &Path, up: Option<&LocalFiles>) -> String {
             // -f replaces the default folder, so the advice names all paths.
             let paths = up.paths.iter().map(|path| path.as_path()).filter(|path| path.exists());
             let flags = Vec::from_iter(paths.chain([dir]).map(file_flag)).join(" ");
-            format!("The running `up` does not read {}: restart it with {flags}", dir.display())
+            format!(
+                "The running `up` does not read {}: run `{} apply {}`, or restart it with {flags}",
+                dir.display(),
+                invoked(),
+                file_flag(dir)
+            )
         }
     }
 }
