@@ -23,6 +23,7 @@ pub(super) const SERVER_METADATA: &[&str] = &[
     "updatedAt",
     "createdBy",
     "fromBrowser",
+    "fileGone",
     // Kubernetes sets these.
     "uid",
     "resourceVersion",

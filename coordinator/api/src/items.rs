@@ -19,10 +19,16 @@ use crate::{alerts, game_days, incidents, maintenance, members, scenarios};
 /// The data that one item needs from the state. The replica's thread copies it, and another thread
 /// parses the documents in it.
 pub(crate) enum Picked {
-    Resource(Box<Resource>, ResourceStatus),
+    Resource(Box<CopiedResource>, ResourceStatus),
     Audit(AuditRecord),
     /// A small item that is already complete.
     Made(Item),
+}
+
+/// A resource without its specification, and what this member knows about its file.
+pub(crate) struct CopiedResource {
+    pub(crate) resource: Resource,
+    file_gone: bool,
 }
 
 pub(crate) enum ResourceStatus {
@@ -40,7 +46,7 @@ impl Picked {
     /// Returns roughly how many bytes were copied out of the state to build this value.
     pub(crate) fn bytes(&self) -> usize {
         match self {
-            Picked::Resource(r, _) => r.document_json.len(),
+            Picked::Resource(r, _) => r.resource.document_json.len(),
             Picked::Audit(a) => a.before_json.len() + a.after_json.len(),
             Picked::Made(Item::Event(event)) => event.status.message.len(),
             Picked::Made(_) => 0,
@@ -105,27 +111,29 @@ pub(crate) fn find_item(
             }
             Some(Picked::made(day))
         }
-        (Kind::Resources(ResourceKind::Slo), [namespace, name]) => find_slo(state, namespace, name),
+        (Kind::Resources(ResourceKind::Slo), [namespace, name]) => {
+            find_slo(state, live, namespace, name)
+        }
         (Kind::Resources(kind), [namespace, name]) => {
             let found = state.resources.get(&resource_key(kind.name(), namespace, name))?;
-            Some(pick_resource(state, found))
+            Some(pick_resource(state, live, found))
         }
         _ => None,
     }
 }
 
 /// Finds an SLO, or one of its objectives. An objective has no document of its own.
-fn find_slo(state: &State, namespace: &str, name: &str) -> Option<Picked> {
+fn find_slo(state: &State, live: &Live<'_>, namespace: &str, name: &str) -> Option<Picked> {
     let stored = state.resources.get(&resource_key(ResourceKind::Slo.name(), namespace, name));
     let Some(mut found) = status::whole(state, namespace, name) else {
-        return stored.map(|stored| pick_resource(state, stored));
+        return stored.map(|stored| pick_resource(state, live, stored));
     };
     let (resolved, _) = slo::find(state, namespace, name)?;
     status::describe(state, namespace, name, &mut found);
     (found.alerts, found.silent) = Some(alerts::reach(state, stored.unwrap_or(resolved))).unzip();
     Some(match stored {
         Some(r) => {
-            Picked::Resource(Box::new(without_spec(r)), ResourceStatus::Slo(Box::new(found)))
+            Picked::Resource(Box::new(without_spec(live, r)), ResourceStatus::Slo(Box::new(found)))
         }
         None => Picked::made(status::object(namespace, name, found)),
     })
@@ -137,7 +145,7 @@ pub(crate) fn member(state: &State, live: &Live<'_>, m: &MemberRecord) -> Object
 
 /// Copies a resource out of the state and computes its status, so that another thread can build the
 /// item. The copy omits the field `spec`, because the field `document_json` has the same content.
-pub(crate) fn pick_resource(state: &State, r: &Resource) -> Picked {
+pub(crate) fn pick_resource(state: &State, live: &Live<'_>, r: &Resource) -> Picked {
     let status = match &r.spec {
         Some(Spec::Slo(_)) => status::whole(state, &r.namespace, &r.name)
             .map_or(ResourceStatus::None, |status| ResourceStatus::Slo(Box::new(status))),
@@ -145,12 +153,12 @@ pub(crate) fn pick_resource(state: &State, r: &Resource) -> Picked {
         Some(Spec::Scenario(_)) => ResourceStatus::Scenario(Box::new(scenarios::status(state, r))),
         _ => ResourceStatus::None,
     };
-    Picked::Resource(Box::new(without_spec(r)), status)
+    Picked::Resource(Box::new(without_spec(live, r)), status)
 }
 
 /// Copies a resource without its specification.
-pub(crate) fn without_spec(r: &Resource) -> Resource {
-    Resource {
+pub(crate) fn without_spec(live: &Live<'_>, r: &Resource) -> CopiedResource {
+    let resource = Resource {
         kind: r.kind.clone(),
         namespace: r.namespace.clone(),
         name: r.name.clone(),
@@ -162,11 +170,14 @@ pub(crate) fn without_spec(r: &Resource) -> Resource {
         created_by: r.created_by.clone(),
         from_browser: r.from_browser,
         ..Resource::default()
-    }
+    };
+    let key =
+        ResourceKey { kind: r.kind.clone(), namespace: r.namespace.clone(), name: r.name.clone() };
+    CopiedResource { resource, file_gone: !r.from_browser && live.own_resources.is_gone(&key) }
 }
 
 /// A resource as it was applied.
-pub(crate) fn document(r: Resource) -> Document {
+pub(crate) fn document(CopiedResource { resource: r, file_gone }: CopiedResource) -> Document {
     let mut applied: Value = serde_json::from_str(&r.document_json).unwrap_or_default();
     let mut take = |path: &str| applied.pointer_mut(path).map(Value::take);
     Document {
@@ -181,6 +192,7 @@ pub(crate) fn document(r: Resource) -> Document {
             updated_at: Some(timestamp(r.updated_at_us)),
             created_by: text(&r.created_by),
             from_browser: r.from_browser,
+            file_gone,
             annotations: take("/metadata/annotations"),
             display_name: take("/metadata/displayName"),
         },

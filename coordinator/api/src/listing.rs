@@ -168,7 +168,7 @@ struct Probes {
 
 /// The data collected so far for one probe in the list: its resource, its summary and its checks.
 struct Current {
-    resource: Resource,
+    copied: items::CopiedResource,
     probe: ProbeSum,
     /// The last check that was read.
     after: String,
@@ -209,12 +209,18 @@ impl Probes {
         }
     }
 
-    fn begin(&mut self, state: &State, resource: &Resource, spec: &ProbeSpec) -> Current {
+    fn begin(
+        &mut self,
+        state: &State,
+        live: &Live<'_>,
+        resource: &Resource,
+        spec: &ProbeSpec,
+    ) -> Current {
         let after = self.inside.take();
         self.after = resource.key();
         Current {
             probe: ProbeSum::begin(state, resource, spec),
-            resource: items::without_spec(resource),
+            copied: items::without_spec(live, resource),
             goes_on: after.is_some(),
             after: after.unwrap_or_default(),
             checks: Vec::new(),
@@ -241,7 +247,7 @@ impl IncrementalRead for Probes {
                     }
                     let Some(Spec::Probe(spec)) = &resource.spec else { return true };
                     turn.copied(resource.document_json.len());
-                    self.begin(state, resource, spec)
+                    self.begin(state, live, resource, spec)
                 }
             };
             if !current.look(state, now_us, &self.query, turn) {
@@ -263,7 +269,7 @@ impl IncrementalRead for Probes {
 
     fn digest(&mut self) -> bool {
         for done in std::mem::take(&mut self.ready) {
-            let place = done.resource.key().to_string();
+            let place = done.copied.resource.key().to_string();
             self.page.push(place, Item::Probe(done.part(self.query.checks)));
         }
         if let Some(current) = &mut self.current {
@@ -280,7 +286,7 @@ impl Current {
     /// Continues to collect this probe's checks from the state. Returns `true` when the probe is
     /// ready to be listed. Returns `false` if `turn` runs out of time first.
     fn look(&mut self, state: &State, now_us: i64, query: &Query, turn: &TimeSlice) -> bool {
-        let of_probe = [self.resource.namespace.as_str(), &self.resource.name];
+        let of_probe = [self.copied.resource.namespace.as_str(), &self.copied.resource.name];
         let (whole, prefix) = (key::joined(&of_probe), key::prefix(&of_probe));
         // A probe without targets has one check, which has the probe's name.
         let single = state.checks.get(&whole).filter(|_| self.after.is_empty());
@@ -308,7 +314,7 @@ impl Current {
             }
         }
         if !self.goes_on {
-            let Resource { namespace, name, .. } = &self.resource;
+            let Resource { namespace, name, .. } = &self.copied.resource;
             account::add_retired(state, namespace, name, now_us, self.probe.account());
         }
         true
@@ -326,12 +332,12 @@ impl Current {
     /// A probe with many checks can span several pages of the list. Only the first page has the
     /// probe's summary. Later pages have just its name and more checks.
     fn part(self, with_checks: bool) -> ProbePart {
-        let Current { resource, probe, goes_on, checks, .. } = self;
+        let Current { copied, probe, goes_on, checks, .. } = self;
         if !goes_on {
             let status = wire::Probe { checks: with_checks.then_some(checks), ..probe.status() };
-            return ProbePart::First(Box::new(items::document(resource).with(status)));
+            return ProbePart::First(Box::new(items::document(copied).with(status)));
         }
-        let name = named(PROBE, &resource.namespace, &resource.name);
+        let name = named(PROBE, &copied.resource.namespace, &copied.resource.name);
         if !with_checks {
             return ProbePart::Name(Box::new(name));
         }

@@ -123,6 +123,9 @@ pub struct Metadata {
     /// True if a form of the web pages wrote the resource.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub from_browser: bool,
+    /// True if the files of `up` no longer define the resource. It is active until it is deleted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub file_gone: bool,
     /// The `metadata.annotations` as they were applied.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub annotations: Option<Value>,

@@ -24,7 +24,7 @@ use crate::render::cells::{
     age, cell, date_time, duration, joined, optional, pairs, time_since, written, yes_no, zone,
 };
 use crate::render::gameday::terminal::report_lines;
-use crate::render::output::{Column, Line, Table, print_json, print_lines, print_yaml};
+use crate::render::output::{Column, Line, Table, print_err, print_json, print_lines, print_yaml};
 use crate::render::{look_lines, maintenance_cells};
 use crate::{Fail, Outcome};
 
@@ -78,6 +78,17 @@ pub(crate) async fn describe(api: &mut Api, args: NameArgs, format: Format) -> O
         Some(lines) => print_lines(&lines),
         None if format == Format::Json => print_json(&value),
         None => print_yaml(&value),
+    }
+    if is_for_people
+        && let Kind::Resource(kind) = name.kind
+        && let Ok(Metadata { file_gone: true, namespace, name, .. }) =
+            Metadata::deserialize(&value["metadata"])
+    {
+        print_err!(
+            "note: no longer in the files, but active until you run `probity delete {}/{name} -n \
+             {namespace}`",
+            kind.singular()
+        );
     }
     Ok(ExitCode::SUCCESS)
 }

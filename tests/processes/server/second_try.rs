@@ -74,6 +74,10 @@ fn resources_of_a_deleted_folder_keep_their_names_and_can_be_deleted() {
 
     wait_for("the receiver's note", || request(&up, "/alerting", &[]).find("in no file now"));
     assert!(request(&up, "/probes/default/localhost", &[]).contains("Delete this probe"));
+    for name in ["probe/localhost", "receiver/notify"] {
+        let said = up.admin().run(&["describe", name]);
+        assert!(said.err.contains(&format!("`probity delete {name} -n default`")), "{said:?}");
+    }
     run_beside(&up, &["add", "--notify", &other, "--secrets-dir=data/secrets"]);
     server.wait_for_line("receiver/notify-2 created");
     let answer = post(&up, "receiver-removals", json!({"name": "notify"}));
