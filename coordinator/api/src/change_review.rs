@@ -198,13 +198,16 @@ fn manner(told: &Told, way: &Way) -> String {
     } else {
         format!("after {time}")
     };
-    let when = match &told.doubt {
+    let mut when = match &told.doubt {
         None | Some(Doubt::Hours) => when,
         Some(Doubt::Chance) => "sometimes".to_owned(),
         Some(Doubt::OtherTargets) => "if enough targets fail".to_owned(),
         Some(Doubt::Secret(name)) => format!("if the unknown secret {name} exists and is allowed"),
-        Some(Doubt::Probers) => "once a prober can run it again".to_owned(),
     };
+    if told.awaits_prober {
+        when += ", once a prober can run it again";
+    }
+    when.extend(told.receiver_error.iter().map(|error| format!(" (it fails now: {error})")));
     let when = if told.is_escalation { format!("by escalation, {when}") } else { when };
     if told.is_ticket { format!("only as a ticket, {when}") } else { when }
 }

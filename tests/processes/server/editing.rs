@@ -121,3 +121,16 @@ fn delete_removes_the_file_of_a_probe_with_its_policy() {
     assert!(said.contains("burnratepolicy/shop-availability deleted"), "{said}");
     assert!(!up.path(FILE).exists());
 }
+
+#[test]
+fn pause_does_not_hide_a_lost_page() {
+    let up = Up::new();
+    let site = Recorder::start();
+    let _server = start_plain(&up);
+    run_line(&up, &format!("add http://{0} --name shop --notify http://{0}/a", site.address), 0);
+    run_line(&up, "pause shop --for 1h", 0);
+
+    let said = edit(&up, &["shop"], "/downFor/d").expect("a failure");
+
+    assert!(said.contains("would no longer page anyone"), "{said}");
+}

@@ -159,7 +159,7 @@ impl Comparison {
         if *kind == Kind::Receiver
             && let Some(error) = ReceiverReach::of(real, resource, &self.answers).failure()
         {
-            self.before.broken.insert(path_key([namespace, name]), error.to_owned());
+            self.before.failing.insert(path_key([namespace, name]), error.to_owned());
         }
         if *kind == Kind::Maintenance {
             self.before.maintenances.insert(resource.key(), resource.clone());
@@ -196,7 +196,7 @@ impl Comparison {
     /// Makes the side after the change, and compares the SLOs on events.
     pub fn apply_change(&mut self) {
         let mut state = self.before.state.clone();
-        let mut broken = self.before.broken.clone();
+        self.after.failing.clone_from(&self.before.failing);
         let mut changed = Vec::new();
         self.after.maintenances.clone_from(&self.before.maintenances);
         for (at, (key, new)) in self.change.iter().filter(|(_, (key, _))| key.kind != Kind::Probe) {
@@ -218,15 +218,19 @@ impl Comparison {
                 }
                 continue;
             };
-            if key.kind == Kind::Receiver && old.is_none_or(|old| old.spec != new.spec) {
-                broken.remove(&path_key([&key.namespace, &key.name]));
+            if key.kind == Kind::Receiver {
+                let receiver = path_key([&key.namespace, &key.name]);
+                if old.is_some_and(|old| old.spec == new.spec) {
+                    self.after.broken.remove(&receiver);
+                } else {
+                    self.after.failing.remove(&receiver);
+                }
             }
             state.index.add_resource(new);
             state.resources.put(new.clone());
         }
         objective_sync::sync(&mut state, &changed, &mut self.probes);
         self.after.state = state;
-        self.after.broken.append(&mut broken);
         self.change.retain(|_, (key, _)| key.kind == Kind::Probe);
         self.compare_objectives();
     }

@@ -108,7 +108,10 @@ impl Findings {
         let has_zones = old.keys().filter(|way| matches!(way, Way::Zone(_))).count() > 1;
         let mut worst_noted = None;
         for way in BTreeSet::from_iter(old.keys().chain(new.keys())) {
-            let [before, after] = sides.map(|all| find(all, way));
+            let [before, mut after] = sides.map(|all| find(all, way));
+            if after.is_unplaced() && !before.is_unplaced() {
+                after.told.clear();
+            }
             let loss = before.loss(&after, way, goals.deadline);
             let comes_or_goes = old.is_empty() || new.is_empty();
             let differs = loss.is_some() || comes_or_goes || before.differs(&after, way);

@@ -86,7 +86,7 @@ pub enum Gap {
     NoRoute(String),
     /// This maintenance window mutes the alert.
     Muted(String),
-    /// This receiver fails with this error.
+    /// The new version of this receiver has this error.
     BrokenReceiver(String, String),
 }
 
@@ -101,8 +101,6 @@ pub enum Doubt {
     Hours,
     /// No prober is known to have this secret.
     Secret(String),
-    /// The suitable probers are silent, or cannot run the check now.
-    Probers,
 }
 
 /// The best message that one receiver gets.
@@ -120,6 +118,10 @@ pub struct Told {
     pub has_hours: bool,
     /// Whether the receiver gets it only if the alert is not acknowledged.
     pub is_escalation: bool,
+    /// Whether the suitable probers are silent, or cannot run the check now.
+    pub awaits_prober: bool,
+    /// The current error of the receiver.
+    pub receiver_error: Option<String>,
     pub(super) rank: Rank,
 }
 
@@ -175,6 +177,11 @@ impl From<Gap> for Outlook {
 }
 
 impl Outlook {
+    /// Whether `told` assumes a prober that the cluster does not have.
+    pub(super) fn is_unplaced(&self) -> bool {
+        matches!(self.gap, Some(Gap::NoProber(_)))
+    }
+
     /// Whether a person would notice the difference.
     pub(super) fn differs(&self, new: &Outlook, way: &Way) -> bool {
         let is_same = |(old, new): (&Told, &Told)| {
@@ -205,7 +212,10 @@ impl Outlook {
 }
 
 fn loss_of(old: &Told, new: &Told, way: &Way, deadline: Deadline) -> Option<Loss> {
-    if new.doubt.is_some() && new.doubt != old.doubt {
+    // A temporary failure counts only if the change makes the page depend on it.
+    let is_newly_blocked = new.awaits_prober && !old.awaits_prober
+        || new.receiver_error.is_some() && new.receiver != old.receiver;
+    if is_newly_blocked || new.doubt.is_some() && new.doubt != old.doubt {
         return Some(Loss::Doubtful);
     }
     let is_outage = matches!(way, Way::Down | Way::FailedJob | Way::Burn);
@@ -238,6 +248,8 @@ mod tests {
             receiver: receiver.to_owned(),
             has_hours: false,
             is_escalation: false,
+            awaits_prober: false,
+            receiver_error: None,
             rank: if receiver.starts_with("pager") { Rank::Pager } else { Rank::Chat },
         };
         Outlook { told: receivers.split(' ').map(told).collect(), gap: None }
@@ -256,6 +268,16 @@ mod tests {
             let found = outlook(old, 1).loss(&outlook(new, 1), &Way::Down, Deadline::Written(9));
             assert_eq!(found, loss, "{old}, {new}");
         }
+    }
+
+    #[test]
+    fn page_may_stay_with_a_failing_receiver_but_not_move_to_it() {
+        let mut failing = outlook("pager", 1);
+        failing.told[0].receiver_error = Some("HTTP 500".to_owned());
+        let loss = |old: &Outlook| old.loss(&failing, &Way::Down, Deadline::Written(9));
+
+        assert_eq!(loss(&failing), None);
+        assert_eq!(loss(&outlook("pager2", 1)), Some(Loss::Doubtful));
     }
 
     #[test]

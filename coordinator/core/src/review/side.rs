@@ -1,4 +1,7 @@
 //! Finds the outlook of each way to fail in one state: that before a change, or that after it.
+//!
+//! A change outlasts temporary failures. So an outlook assumes that receivers and probers work, and
+//! only notes those that do not. Otherwise a change during a failure would have no page to lose.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -48,7 +51,9 @@ impl Stage {
 /// A state with the routes, receivers and SLOs of some namespaces.
 pub(super) struct Side {
     pub(super) state: State,
-    /// The errors of the receivers that fail.
+    /// The errors of the stored receivers that fail now.
+    pub(super) failing: BTreeMap<Key, String>,
+    /// The errors of the receivers that the change makes unusable.
     pub(super) broken: BTreeMap<Key, String>,
     /// They stay outside the state, so a forecast describes the time between their windows.
     pub(super) maintenances: BTreeMap<Key, Resource>,
@@ -65,6 +70,7 @@ impl Side {
         let whole = Fleet::of(real).at_its_best();
         Side {
             state,
+            failing: BTreeMap::new(),
             broken: BTreeMap::new(),
             maintenances: BTreeMap::new(),
             present: Fleet::of(real),
@@ -106,12 +112,14 @@ impl Side {
     ) -> Outlooks {
         let name = check.check.clone();
         let is_job = checks::push_spec(&check).is_some();
-        let (probers, of_probers) =
-            if is_job { Default::default() } else { self.place(&mut check) };
+        let awaits_prober = !is_job && able_probers(&self.present, &check).is_empty();
+        let mut probers = if is_job { Vec::new() } else { self.place(&mut check) };
+        let mut unplaced = None;
         if probers.is_empty() && !is_job {
-            let wanted = check.placement.unwrap_or_default();
+            let wanted = check.placement.clone().unwrap_or_default();
             let why = placement::explain_unplaceable(&self.state, &wanted);
-            return [(Way::Down, Gap::NoProber(why.unwrap_or_default()).into())].into();
+            unplaced = Some(Gap::NoProber(why.unwrap_or_default()));
+            probers = assume_probers(&mut check);
         }
         self.state.checks.put(check);
         let mut all = Outlooks::new();
@@ -122,21 +130,22 @@ impl Side {
             }
         }
         self.state.checks.remove(&name);
-        if let Some(doubt) = doubt.or(of_probers) {
-            let told = all.values_mut().flat_map(|outlook| &mut outlook.told);
-            told.for_each(|told| told.doubt = Some(doubt.clone()));
+        for told in all.values_mut().flat_map(|outlook| &mut outlook.told) {
+            told.doubt = doubt.clone().or(told.doubt.take());
+            told.awaits_prober = awaits_prober;
+        }
+        if unplaced.is_some() {
+            all.values_mut().for_each(|outlook| outlook.gap.clone_from(&unplaced));
         }
         all
     }
 
     /// Returns the probers whose runs would count, and leaves the check with only their zones.
-    fn place(&self, check: &mut CheckRecord) -> (Vec<String>, Option<Doubt>) {
-        let counts = |prober: &&Candidate| record::counts(check, &prober.zone);
-        let mut chosen = self.present.would_run(check);
-        chosen.retain(|p| {
-            counts(p) && !record::of_host(check, &p.host).is_some_and(Reason::is_inability)
-        });
-        let doubt = chosen.is_empty().then_some(Doubt::Probers);
+    fn place(&self, check: &mut CheckRecord) -> Vec<String> {
+        if let Some(zones) = &mut check.zones {
+            zones.is_searching = false;
+        }
+        let mut chosen = able_probers(&self.whole, check);
         if chosen.is_empty() {
             chosen = self.whole.would_run(check);
         }
@@ -144,22 +153,17 @@ impl Side {
         let pools = || chosen.chunk_by(|a, b| a.zone == b.zone);
         let limit_us = check.thresholds_us.last().copied().unwrap_or(u64::MAX);
         let working = |pool: &[&Candidate]| ZoneRecord {
-            name: pool[0].zone.clone(),
-            worked_at_us: 1,
-            working_since_us: 1,
             fast_us: record::counts_as_slow(check, &pool[0].zone, limit_us).into(),
-            is_placed: true,
-            ..ZoneRecord::default()
+            ..working_zone(&pool[0].zone)
         };
         let all = pools().map(working).collect();
         if let Some(zones) = &mut check.zones {
             zones.all = all;
             zones.hosts.clear();
-            zones.is_searching = false;
         }
         let count_max = ZONE_PROBERS_MAX.max(check.rule.unwrap_or_default().quorum as usize);
         let probers = pools().flat_map(|pool| pool.iter().take(count_max));
-        (probers.map(|prober| prober.name.clone()).collect(), doubt)
+        probers.map(|prober| prober.name.clone()).collect()
     }
 
     fn by_forecast(
@@ -296,6 +300,8 @@ impl Side {
                     is_ticket: !is_urgent(severity),
                     doubt: doubt.clone().or(may_wait.then_some(Doubt::Hours)),
                     after_us: fired_us + wait_us,
+                    awaits_prober: false,
+                    receiver_error: self.failing.get(&path_key([namespace, &receiver])).cloned(),
                     receiver,
                     has_hours,
                     is_escalation: stage == Stage::Escalation,
@@ -307,6 +313,36 @@ impl Side {
         told.dedup_by(|a, b| a.receiver == b.receiver);
         let gap = gaps.pop_last().filter(|(is_urgent, _)| *is_urgent || told.is_empty());
         Outlook { gap: gap.map(|(_, gap)| gap).or(told.is_empty().then_some(Gap::NoAlert)), told }
+    }
+}
+
+/// The probers that would get a check, can run it, and count for it.
+fn able_probers<'f>(fleet: &'f Fleet, check: &CheckRecord) -> Vec<&'f Candidate> {
+    let mut chosen = fleet.would_run(check);
+    chosen.retain(|prober| {
+        record::counts(check, &prober.zone)
+            && !record::of_host(check, &prober.host).is_some_and(Reason::is_inability)
+    });
+    chosen
+}
+
+/// Gives a check without probers a quorum of unknown ones, which are in the zone without a name.
+fn assume_probers(check: &mut CheckRecord) -> Vec<String> {
+    if let Some(zones) = &mut check.zones {
+        zones.all = vec![working_zone("")];
+    }
+    let count = (check.rule.unwrap_or_default().quorum as usize).clamp(1, ZONE_PROBERS_MAX);
+    (0..count).map(|number| format!("#{number}")).collect()
+}
+
+fn working_zone(name: &str) -> ZoneRecord {
+    ZoneRecord {
+        name: name.to_owned(),
+        worked_at_us: 1,
+        working_since_us: 1,
+        fast_us: 1,
+        is_placed: true,
+        ..ZoneRecord::default()
     }
 }
 

@@ -213,3 +213,66 @@ fn review_promises_no_page_that_does_not_come_and_hides_no_lost_outage() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
     assert!(promises >= edits / 6, "only {promises} promises were tested");
 }
+
+/// A probe in all zones, which pages after 30 s and has no other alert.
+const PLAIN: [usize; 10] = [0, 0, 6, 0, 4, 0, 0, 4, 0, 4];
+
+fn cause(cluster: &mut Cluster, trouble: &str) {
+    let world = &mut cluster.world;
+    let namespace = "default".to_owned();
+    match trouble {
+        "failing receiver" => {
+            let error = "HTTP 500".to_owned();
+            let answer = Some(ReceiverAnswer { at_us: world.time_us, status: 500, error });
+            let test = TestReceiver { namespace, name: "pager".to_owned(), answer };
+            world.apply(command::Op::TestReceiver(test));
+        }
+        "silence" => {
+            let alert = "web/rule0".to_owned();
+            let duration_us = HOUR_US as u64;
+            let silence = AddSilence { namespace, alert, duration_us, ..Default::default() };
+            world.apply(command::Op::AddSilence(silence));
+        }
+        "silent probers" => world.leave(&["a1", "b1", "c1"]),
+        "no probers" => {
+            *world = World::new();
+            world.put(files(PLAIN));
+        }
+        "outage" => {
+            cluster.failure = Some(Way::Down);
+            (0..20).for_each(|_| cluster.step(10 * S));
+        }
+        other => unreachable!("{other}"),
+    }
+}
+
+#[test]
+fn temporary_trouble_neither_hides_nor_causes_a_loss() {
+    for trouble in ["failing receiver", "silence", "silent probers", "no probers", "outage"] {
+        let mut cluster = Cluster::after(2, &[PLAIN]);
+        cause(&mut cluster, trouble);
+        // A longer `downFor`, and none.
+        for (down, fails) in [(1, false), (3, true)] {
+            let mut new = PLAIN;
+            new[0] = down;
+
+            let found = review(&cluster.world.state, files(new));
+
+            assert_eq!(found.failures().next().is_some(), fails, "{trouble}: {found:?}");
+        }
+    }
+}
+
+#[test]
+fn loss_of_a_zone_is_found_while_its_prober_is_silent() {
+    let mut cluster = Cluster::after(1, &[PLAIN]);
+    cluster.world.leave(&["b1"]);
+    let mut new = files(PLAIN);
+    let Some(Spec::Probe(probe)) = &mut new[0].spec else { unreachable!() };
+    probe.placement.get_or_insert_default().zones = vec!["a".to_owned()];
+
+    let found = review(&cluster.world.state, new);
+
+    let lost = Way::Zone("b".to_owned());
+    assert!(found.failures().any(|(_, difference)| difference.way == lost), "{found:?}");
+}
