@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use probity_api::ChangeReview;
 use probity_coordinator_api::{self as api, TimeSlice, change_review};
-use probity_core::review::{Comparison, Difference, Findings, Gap, Parsers, Subject};
+use probity_core::review::{Comparison, Difference, Findings, Gap, Parsers, SecretUse, Subject};
 use probity_core::{Key, State};
 use probity_proto::ResourceKind;
 use probity_proto::v1::resource::Spec;
@@ -91,7 +91,25 @@ impl OperatorService {
                 sides.know_secret(&namespace, &name);
             }
         }
+        let (mut sides, uses) = self.in_turn(caller, sides, |sides| sides.secret_uses()).await?;
+        for one in uses {
+            if self.is_secret_forbidden(&one).await {
+                sides.forbid_secret(one);
+            }
+        }
         Ok(self.in_turn(caller, sides, |sides| sides.apply_change()).await?.0)
+    }
+
+    /// Whether this coordinator has the secret, and allows none of the hosts.
+    async fn is_secret_forbidden(&self, asked: &SecretUse) -> bool {
+        let SecretUse { namespace, secret, hosts } = asked;
+        let secrets = &self.notifier.endpoints.secrets;
+        for host in hosts {
+            if secrets.read_for(secret, namespace, Some(host.as_str())).await.is_ok() {
+                return false;
+            }
+        }
+        secrets.read_for(secret, namespace, None).await.is_ok()
     }
 
     async fn compare(&self, caller: &str, mut sides: Box<Comparison>) -> Result<Findings, Status> {

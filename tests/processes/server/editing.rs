@@ -134,3 +134,19 @@ fn pause_does_not_hide_a_lost_page() {
 
     assert!(said.contains("would no longer page anyone"), "{said}");
 }
+
+#[test]
+fn edit_fails_until_the_secret_allows_the_new_host() {
+    let up = Up::new();
+    let site = Recorder::start();
+    let _server = start_plain(&up);
+    let url = format!("http://{}", site.address);
+    run_line(&up, &format!("add {url} --name shop -H X-Api-Key:k --notify {url}/a"), 0);
+    let script = "s/127.0.0.1/localhost/";
+
+    let said = edit(&up, &["shop"], script).expect("a failure");
+
+    assert!(said.contains("add the host to shop-x-api-key.allow"), "{said}");
+    up.write("data/secrets/shop-x-api-key.allow", "hosts: [localhost, 127.0.0.1]");
+    assert_eq!(edit(&up, &["shop"], script), None);
+}

@@ -16,11 +16,12 @@ use super::assertions;
 use super::findings::{Findings, Goals, Subject};
 use super::muting::{Calendar, Schedule, WindowsIn};
 use super::outlook::{Deadline, Doubt, Gap, Way};
+use super::secrets::{SecretUse, secrets_of, uses_of_check, uses_of_probe};
 use super::side::{Outlooks, Side, page_within_us};
 use super::tokens::Tokens;
 use crate::alerting::reach::{Answers, ReceiverReach};
 use crate::alerting::routes;
-use crate::checks::{self, older_documents, zones::record};
+use crate::checks::{self, zones::record};
 use crate::drills::foresight::Foresight;
 use crate::resources::objective_sync::{self, Names};
 use crate::slo;
@@ -188,6 +189,17 @@ impl Comparison {
         self.new_secrets.remove(&(namespace.to_owned(), name.to_owned()));
     }
 
+    /// Where the changed probes send their secrets.
+    pub fn secret_uses(&self) -> BTreeSet<SecretUse> {
+        let changed = self.change.values().filter_map(|(_, new)| new.as_ref());
+        changed.flat_map(|new| uses_of_probe(&self.after.state, new)).collect()
+    }
+
+    /// Notes that the `.allow` file of a secret forbids all hosts of a check.
+    pub fn forbid_secret(&mut self, forbidden: SecretUse) {
+        self.findings.forbidden_secrets.insert(forbidden);
+    }
+
     /// Notes that the new version of a receiver cannot be notified.
     pub fn break_receiver(&mut self, namespace: &str, name: &str, error: String) {
         self.after.broken.insert(path_key([namespace, name]), error);
@@ -277,7 +289,7 @@ impl Comparison {
         let changed = self.change.remove(&old.key());
         let new = changed.as_ref().map_or(Some(old), |(_, new)| new.as_ref());
         let mut before =
-            judge(&mut self.before, &mut self.foresight, self.parsers, old, Some(stored), None);
+            judge(&mut self.before, &mut self.foresight, self.parsers, old, Some(stored), |_| None);
         if let Some(new) = new {
             self.note_discovery(old, new);
             for (target, after) in self.judge_new(new, Some(stored)) {
@@ -325,11 +337,19 @@ impl Comparison {
         new: &Resource,
         stored: Option<&StoredProbe>,
     ) -> BTreeMap<String, Judged> {
-        let named = secrets_of(&self.after.state, new);
-        let mut named = named.into_iter().map(|name| (new.namespace.clone(), name));
+        let secrets = secrets_of(&self.after.state, new);
+        let mut named = secrets.iter().map(|name| (new.namespace.clone(), name.clone()));
         let unknown = named.find(|secret| self.new_secrets.contains(secret));
         let doubt = unknown.map(|(_, name)| Doubt::Secret(name));
-        judge(&mut self.after, &mut self.foresight, self.parsers, new, stored, doubt.as_ref())
+        let earlier = stored.map(|old| uses_of_probe(&self.before.state, &old.resource));
+        let earlier = BTreeSet::from_iter(earlier.unwrap_or_default());
+        let forbidden = &self.findings.forbidden_secrets;
+        let doubt_of = |check: &CheckSpec| {
+            let mut uses = uses_of_check(&new.namespace, &secrets, check).into_iter();
+            let found = uses.find(|one| forbidden.contains(one) && !earlier.contains(one));
+            found.map(|one| Doubt::SecretHost(one.secret)).or_else(|| doubt.clone())
+        };
+        judge(&mut self.after, &mut self.foresight, self.parsers, new, stored, doubt_of)
     }
 
     fn note_discovery(&mut self, old: &Resource, new: &Resource) {
@@ -376,7 +396,7 @@ fn judge(
     parsers: Parsers,
     probe: &Resource,
     stored: Option<&StoredProbe>,
-    doubt: Option<&Doubt>,
+    doubt_of: impl Fn(&CheckSpec) -> Option<Doubt>,
 ) -> BTreeMap<String, Judged> {
     let Resource { namespace, name, spec: Some(Spec::Probe(spec)), .. } = probe else {
         return BTreeMap::new();
@@ -396,12 +416,13 @@ fn judge(
             record::inherit(&side.state, &mut check, &known[place]);
         }
         let target = check.target_key.clone();
+        let doubt = check.spec.as_ref().and_then(&doubt_of);
         let judged = Judged {
             subject: Subject { target, ..Subject::new(Kind::Probe, namespace, name) },
             request: request_of(&check),
             muting: side.muting_target(probe, spec, &check.target_key),
             goals: Goals { deadline, accepted: spec.drill.clone().unwrap_or_default().accepted },
-            outlooks: side.of_check(foresight, spec, check, doubt.cloned()),
+            outlooks: side.of_check(foresight, spec, check, doubt),
         };
         all.insert(judged.subject.target.clone(), judged);
     }
@@ -444,13 +465,4 @@ fn is_shared(kind: &str) -> bool {
 fn alert_labels(probe: &Resource) -> impl PartialEq {
     let Some(Spec::Probe(spec)) = &probe.spec else { return None };
     Some((&probe.labels, Vec::from_iter(spec.alerts.iter().map(|a| (&a.name, &a.severity)))))
-}
-
-/// The secrets that a probe needs on its probers.
-fn secrets_of(state: &State, probe: &Resource) -> Vec<String> {
-    let Some(Spec::Probe(spec)) = &probe.spec else { return Vec::new() };
-    let mut names = older_documents::written_settings(state, probe).secret_refs;
-    names.extend_from_slice(&spec.secrets);
-    names.retain(|name| !name.contains("$("));
-    names
 }

@@ -13,9 +13,11 @@ mod comparison;
 mod findings;
 mod muting;
 mod outlook;
+mod secrets;
 mod side;
 mod tokens;
 
 pub use comparison::{Comparison, Parsers, StoredProbe};
 pub use findings::{Difference, Findings, Subject};
 pub use outlook::{Doubt, Gap, Loss, Outlook, Told, Way};
+pub use secrets::SecretUse;
