@@ -37,6 +37,7 @@ pub mod promql;
 pub mod proposal;
 mod read;
 mod receivers;
+mod recognition;
 mod route;
 mod route_hours;
 mod scenario;
@@ -67,6 +68,7 @@ pub use probe::{
 pub use problem::Problem;
 pub use read::choose;
 pub use receivers::http_proxy_url;
+pub use recognition::{has_resources, resembles_resources};
 pub use secret_name::{kubernetes_secret, secret_name};
 pub use status_page::{
     STATUS_PAGE_ORIGINS_MAX, STATUS_PAGE_PROBES_MAX, logo_url, web_color, web_origin,
@@ -74,10 +76,10 @@ pub use status_page::{
 pub use stored_document::{as_written, current_form};
 pub use typed_selector::maintenance_selector;
 
-use probity_input::{Node, Value, tree};
+use probity_input::{Node, tree};
 use probity_proto::v1::Resource;
 use probity_proto::v1::resource::Spec;
-use probity_proto::{API_VERSION, OPENSLO_VERSION, ResourceKind, key, names};
+use probity_proto::{OPENSLO_VERSION, ResourceKind, key, names};
 
 use manifests::Manifests;
 use mistakes::Mistakes;
@@ -86,6 +88,7 @@ use parameters::{Given, Parameters};
 use probe::target_references;
 use probe::unusable_targets::{self, Origin, Unusable};
 use read::At;
+use recognition::listed;
 use stored_document::SERVER_KEYS;
 
 /// Limit for the number of documents that are applied together.
@@ -252,31 +255,6 @@ fn parse_files<'f>(
         warnings,
         parameters: reader.parameters.used,
         experiments: reader.manifests.map(|manifests| manifests.experiments),
-    }
-}
-
-/// Whether a text has a document with the API version of a resource, valid or not.
-pub fn has_resources(text: &str) -> bool {
-    fn is_resource(document: &Node) -> bool {
-        let version = document.get("apiVersion").and_then(Node::text);
-        matches!(version, Some(API_VERSION | OPENSLO_VERSION))
-            || listed(document).is_some_and(|items| items.iter().any(is_resource))
-    }
-    match tree::parse(text, &mut tree::Remaining::default()) {
-        Ok(documents) => documents.iter().any(is_resource),
-        Err(_) => text.contains(API_VERSION) || text.contains(OPENSLO_VERSION),
-    }
-}
-
-/// Returns the items of a document that is a list of resources: a YAML list, Kubernetes' `List`,
-/// or the output of `probity get -o json`.
-fn listed(document: &Node) -> Option<&[Node]> {
-    let kind = document.get("kind").and_then(Node::text);
-    let is_list = kind.is_none_or(|kind| kind.ends_with("List"));
-    let items = document.get("items").filter(|_| is_list);
-    match &*items.unwrap_or(document).value {
-        Value::Sequence(items) => Some(items),
-        Value::Scalar(..) | Value::Mapping(_) => items.filter(|i| i.is_null()).map(|_| &[][..]),
     }
 }
 

@@ -117,13 +117,18 @@ pub(crate) fn accepted(reply: &ApplyReply) -> Result<(), Fail> {
     if reply.problems.is_empty() {
         return Ok(());
     }
-    for p in &reply.problems {
-        let hint = if p.hint.is_empty() { String::new() } else { format!(" ({})", p.hint) };
-        let path = if p.path.is_empty() { String::new() } else { format!("{}: ", p.path) };
-        print_err!("{}:{}:{}: {path}{}{hint}", p.file, p.line, p.column, p.message);
-    }
+    problem_lines(reply).for_each(|line| print_err!("{line}"));
     let count = problem_count(reply.problems.len());
     Err(Fail::no(format!("{count}; nothing was changed")))
+}
+
+/// Each problem of a reply, with its place, field and hint.
+pub(crate) fn problem_lines(reply: &ApplyReply) -> impl Iterator<Item = String> {
+    reply.problems.iter().map(|p| {
+        let hint = if p.hint.is_empty() { String::new() } else { format!(" ({})", p.hint) };
+        let path = if p.path.is_empty() { String::new() } else { format!("{}: ", p.path) };
+        format!("{}:{}:{}: {path}{}{hint}", p.file, p.line, p.column, p.message)
+    })
 }
 
 fn problem_count(count: usize) -> String {

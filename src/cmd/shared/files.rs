@@ -50,6 +50,7 @@ pub(crate) fn read_with_places(
 /// Whether a file in a shared folder is meant to have resources, valid or not.
 pub(crate) fn is_for_probity(file: &SourceFile) -> bool {
     ["probity/v", "openslo/v"].iter().any(|own| file.text.contains(own))
+        || probity_resources::resembles_resources(&file.text)
 }
 
 pub(crate) fn read_file(path: &Path) -> Result<SourceFile, Fail> {

@@ -164,9 +164,7 @@ impl Resources {
         self.newer.requested = requests.names();
         let sent = self.send(api, read).await;
         let problem = match &sent {
-            Ok(reply) => {
-                reply.problems.first().map(|p| format!("{}:{}: {}", p.file, p.line, p.message))
-            }
+            Ok(reply) => apply::problem_lines(reply).next(),
             Err(fail) => Some(fail.message.clone()),
         };
         if let Some(problem) = &problem {

@@ -4,7 +4,7 @@ use probity_test_support::Recorder;
 
 use super::one_command::run_beside;
 use super::up::{Up, succeed};
-use crate::harness::{Server, probity};
+use crate::harness::{Server, probity, wait_for};
 
 const FILE: &str = "monitoring/shop.yaml";
 
@@ -149,4 +149,19 @@ fn edit_fails_until_the_secret_allows_the_new_host() {
     assert!(said.contains("add the host to shop-x-api-key.allow"), "{said}");
     up.write("data/secrets/shop-x-api-key.allow", "hosts: [localhost, 127.0.0.1]");
     assert_eq!(edit(&up, &["shop"], script), None);
+}
+
+#[test]
+fn plain_up_reports_a_file_without_its_api_version() {
+    let up = Up::new();
+    std::fs::create_dir(up.path("monitoring")).expect("a directory");
+    up.write(FILE, &up.probe("shop"));
+    let _server = start_plain(&up);
+
+    up.write(FILE, &up.probe("shop").replace("apiVersion: probity/v1", ""));
+
+    wait_for("the alert with the field", || {
+        let alerts = up.admin().json(&["get", "alerts", "-A"])?.to_string();
+        alerts.contains("apiVersion: is missing").then_some(())
+    });
 }
