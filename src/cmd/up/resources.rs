@@ -71,12 +71,12 @@ impl Resources {
             path.as_os_str() == "-" || path.exists() && !path.is_file() && !path.is_dir()
         };
         let (streams, mut paths): (Vec<_>, _) = args.file.iter().cloned().partition(is_stream);
-        if args.prune && paths.is_empty() {
-            return Err(Fail::misuse("--prune needs a file or a directory: add -f PATH"));
-        }
         let is_default = args.file.is_empty() && !args.demo;
         if is_default {
             paths.push(add::USUAL_DIR.into());
+        }
+        if args.prune && paths.is_empty() {
+            return Err(Fail::misuse("--prune needs a file or a directory: add -f PATH"));
         }
         let (fixed, list) = (files::read_files(&streams)?, AppliedList::new(data_dir));
         Ok(Resources {

@@ -165,3 +165,19 @@ fn plain_up_reports_a_file_without_its_api_version() {
         alerts.contains("apiVersion: is missing").then_some(())
     });
 }
+
+#[test]
+fn prune_uses_the_default_folder() {
+    let up = Up::new();
+    std::fs::create_dir(up.path("monitoring")).expect("a directory");
+    up.write(FILE, &[up.probe("shop"), up.probe("cart")].concat());
+    let server = Server::spawn(up.command(&["--prune"]), &up.path("up.log"));
+    server.wait_for_line("Ctrl-C stops");
+    succeed(&up.admin(), &["get", "probe", "cart"]);
+
+    up.write(FILE, &up.probe("shop"));
+
+    wait_for("the deletion", || {
+        (up.admin().run(&["get", "probe", "cart"]).code == 1).then_some(())
+    });
+}
