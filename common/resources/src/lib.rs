@@ -233,6 +233,18 @@ pub fn parse_to_store(
     parse_files(files, default_namespace, Reader::new(Given::ToStore(values)))
 }
 
+/// Like [`parse_to_store`], for a caller that applies nothing. If a `spec` lacks the value of a
+/// parameter, it is not validated, and the resource has only its metadata and its document.
+pub fn parse_names(
+    files: &[SourceFile],
+    default_namespace: &str,
+    values: &BTreeMap<String, String>,
+) -> Parsed {
+    let mut reader = Reader::new(Given::ToStore(values));
+    reader.parameters.needs_only_names = true;
+    parse_files(files, default_namespace, reader)
+}
+
 fn parse_files<'f>(
     files: &'f [SourceFile],
     default_namespace: &str,
@@ -393,6 +405,7 @@ fn read(
     top.ignore(SERVER_KEYS);
     top.finish(mistakes);
     let mut spec = match spec {
+        Some(at) if parameters.skips(at.node, kind) => None,
         Some(at) if kind == ResourceKind::Probe => parameters
             .fill(&at, mistakes)
             .and_then(|node| definition.spec.read(&At { path: at.path, node: &node }, mistakes)),

@@ -104,6 +104,8 @@ struct Scope<'n> {
 pub(crate) struct Parameters<'v> {
     given: Given<'v>,
     pub(crate) used: ParameterUse,
+    /// Whether the caller can do without a `spec` that lacks values.
+    pub(crate) needs_only_names: bool,
     replaced: usize,
     added_bytes: usize,
 }
@@ -129,6 +131,23 @@ impl<'v> Parameters<'v> {
         let filled = self.fill_node(&At { path: String::new(), node: &document }, scope, mistakes);
         self.used.is_beyond_probes |= self.replaced > before;
         filled
+    }
+
+    /// Whether a `spec` stays unread, because it cannot be validated without additional values.
+    pub(crate) fn skips(&self, spec: &Node, kind: ResourceKind) -> bool {
+        let scope = Scope { kind: Some(kind), declared: spec.get(KEY), needs_values: false };
+        self.needs_only_names && self.lacks_value(spec, scope)
+    }
+
+    fn lacks_value(&self, node: &Node, scope: Scope<'_>) -> bool {
+        match &*node.value {
+            Value::Sequence(items) => items.iter().any(|item| self.lacks_value(item, scope)),
+            Value::Mapping(all) => all.iter().any(|(.., value)| self.lacks_value(value, scope)),
+            Value::Scalar(text, _) => text.split(REFERENCE_START).skip(1).any(|part| {
+                let (name, _) = part.split_once(')').unwrap_or_default();
+                value_of(name, "spec", self.given, scope).is_err()
+            }),
+        }
     }
 
     /// Returns the `spec` of a probe with its references replaced, or `None` after a mistake.

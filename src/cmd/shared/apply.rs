@@ -48,12 +48,28 @@ pub(crate) fn check_shape_with(
 ) -> Result<(), Fail> {
     let mut parsed = probity_resources::parse_to_store(&parser_files(files), "default", values);
     let used = std::mem::take(&mut parsed.parameters);
+    report_problems(parsed)?;
+    super::parameters::check_used(values, &used)
+}
+
+/// Like [`check_shape_with`], but parameters may lack values. Returns the resources.
+pub(crate) fn read_names(
+    files: &[SourceFile],
+    values: &BTreeMap<String, String>,
+) -> Result<Vec<probity_resources::ParsedResource>, Fail> {
+    let parsed = probity_resources::parse_names(&parser_files(files), "default", values);
+    let resources = parsed.resources.clone();
+    report_problems(parsed)?;
+    Ok(resources)
+}
+
+fn report_problems(parsed: probity_resources::Parsed) -> Result<(), Fail> {
     let problems = check_parsed(parsed).problems;
     for problem in &problems {
         print_err!("{problem}");
     }
     match problems.len() {
-        0 => super::parameters::check_used(values, &used),
+        0 => Ok(()),
         n => Err(Fail::no(problem_count(n))),
     }
 }
@@ -270,7 +286,7 @@ pub(crate) fn warn_of_other_namespaces(api: &Api, parsed: &probity_resources::Pa
 /// The keys of all resources in the files.
 pub(crate) fn keys_of_files(paths: &[PathBuf], api: &Api) -> Result<Vec<ResourceKey>, Fail> {
     let files = parser_files(&read_files(paths)?);
-    let parsed = probity_resources::parse(&files, &api.namespace);
+    let parsed = probity_resources::parse_names(&files, &api.namespace, &BTreeMap::new());
     warn_of_other_namespaces(api, &parsed);
     if !parsed.problems.is_empty() {
         parsed.problems.iter().for_each(|problem| print_err!("{problem}"));

@@ -10,6 +10,7 @@ use crate::Fail;
 use crate::args::UpArgs;
 use crate::cmd::probes::add::stored::{self, Stored};
 use crate::cmd::probes::add::{self, Added, Surroundings};
+use crate::cmd::shared::parameters;
 use crate::render::output::{print_err, print_lines};
 
 /// Writes the files, and adds their directory to those that `up` follows.
@@ -27,6 +28,7 @@ pub(super) async fn add(args: &mut UpArgs, config: &UpConfig) -> Result<Added, F
     let surroundings = Surroundings {
         secrets_dir: config.coordinator.secrets_dir.as_deref().unwrap_or(&config.data_dir),
         other_files: &args.file,
+        parameters: parameters::read(&args.set)?,
         address_policy: config.coordinator.address_policy,
         stored,
         flags: None,

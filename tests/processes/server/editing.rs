@@ -181,3 +181,19 @@ fn prune_uses_the_default_folder() {
         (up.admin().run(&["get", "probe", "cart"]).code == 1).then_some(())
     });
 }
+
+#[test]
+fn add_and_delete_need_no_values_of_parameters() {
+    let up = Up::new();
+    let site = Recorder::start();
+    std::fs::create_dir(up.path("monitoring")).expect("a directory");
+    up.write(FILE, &up.probe("shop").replace("1s", "$(params.every)"));
+    run_line(&up, &format!("add http://{}/a --name a", site.address), 0);
+    let server = Server::spawn(up.command(&["--login", "--set", "every=1s"]), &up.path("up.log"));
+    server.wait_for_line("Ctrl-C stops");
+
+    run_line(&up, &format!("add http://{}/b --name b", site.address), 0);
+    let said = run_line(&up, &format!("delete -f {FILE}"), 0);
+
+    assert!(said.contains("probe/shop deleted"), "{said}");
+}

@@ -1,5 +1,6 @@
 //! `add --all-zones`: replaces the `count: 1` that earlier releases wrote for each target.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::ExitCode;
 
@@ -17,7 +18,7 @@ const NAMED_MAX: usize = 5;
 
 pub(super) fn run(dir: &Path, next_step: String, format: Format) -> Outcome {
     let files = files::read_files(&[dir.to_owned()])?;
-    apply::check_shape(&files)?;
+    apply::read_names(&files, &BTreeMap::new())?;
     let mut folder = Folder::default();
     let [mut changed, mut kept, mut protected] = [const { Vec::new() }; 3];
     for file in apply::parser_files(&files) {

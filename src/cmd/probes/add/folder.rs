@@ -73,7 +73,12 @@ pub(super) struct Folder {
 impl Folder {
     /// Reads `dir` and the `other` places of resources. Fails if they have a mistake, which could
     /// hide a name or a target.
-    pub(super) fn read(dir: &Path, other: &[PathBuf], secrets_dir: &Path) -> Result<Folder, Fail> {
+    pub(super) fn read(
+        dir: &Path,
+        other: &[PathBuf],
+        secrets_dir: &Path,
+        parameters: &BTreeMap<String, String>,
+    ) -> Result<Folder, Fail> {
         if dir.exists() && !dir.is_dir() {
             return Err(Fail::misuse(format!("--dir: {} is not a directory", dir.display())));
         }
@@ -81,12 +86,10 @@ impl Folder {
         let paths = other.iter().map(PathBuf::as_path).chain([dir]);
         for path in paths.filter(|path| path.is_dir() || path.is_file()) {
             let files = files::read_with_places(path, &mut BTreeSet::new())?;
-            apply::check_shape(&files).map_err(|fail| {
+            let resources = apply::read_names(&files, parameters).map_err(|fail| {
                 Fail::no(format!("{} in {}; nothing was written", fail.message, path.display()))
             })?;
-            for parsed in
-                probity_resources::parse(&apply::parser_files(&files), "default").resources
-            {
+            for parsed in resources {
                 let resource = parsed.resource;
                 let known = Known { name: resource.name.clone(), file: parsed.file };
                 let one =

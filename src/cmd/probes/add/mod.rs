@@ -79,6 +79,7 @@ pub(crate) async fn run(args: AddArgs, global: &Global) -> Outcome {
     let surroundings = Surroundings {
         secrets_dir,
         other_files: &[],
+        parameters: up.as_ref().map(|up| up.parameters.clone()).unwrap_or_default(),
         address_policy: AddressPolicy::Anywhere,
         is_one_host,
         zone: up.as_ref().and_then(|up| up.zone.clone()),
@@ -198,7 +199,8 @@ pub(crate) async fn write_files(new: &NewFiles, around: &Surroundings<'_>) -> Re
         new.notify.iter().map(|url| Chat::parse(url, format)).collect();
     let chats = chats.map_err(|error| Fail::misuse(format!("--notify: {error}")))?;
     let subjects = list::subjects(&new.targets)?;
-    let mut folder = Folder::read(&new.dir, around.other_files, around.secrets_dir)?;
+    let mut folder =
+        Folder::read(&new.dir, around.other_files, around.secrets_dir, &around.parameters)?;
     folder.note_stored(&around.stored, around.secrets_dir);
     let mut added = Added::default();
     for chat in &chats {

@@ -37,6 +37,8 @@ pub(crate) struct Surroundings<'a> {
     pub(crate) secrets_dir: &'a Path,
     /// Further files and directories with resources.
     pub(crate) other_files: &'a [PathBuf],
+    /// The values of `up --set`.
+    pub(crate) parameters: BTreeMap<String, String>,
     pub(crate) address_policy: AddressPolicy,
     pub(crate) is_one_host: bool,
     /// The zone of this host, if it runs `up`.
