@@ -278,3 +278,20 @@ fn probe_keeps_the_count_of_its_bad_runs_until_it_is_up() {
     run(&mut world, INTERVAL, Reason::Good);
     assert_eq!(outage::of_check(&world.state, CHECK).map(|outage| outage.bad_runs), Some(36));
 }
+
+#[test]
+fn probe_keeps_the_start_of_its_outage_after_an_edit() {
+    let mut world = world();
+    run(&mut world, MINUTE, BAD);
+    let start_us = outage(&world, "down").start_us;
+    let stored = world.state.resources.iter().find(|one| one.kind == "Probe");
+    let mut edited = stored.expect("a probe").clone();
+    let Some(Spec::Probe(spec)) = &mut edited.spec else { unreachable!() };
+    spec.interval_us -= S as u64;
+    let edited = resource("Probe", &edited.name, Spec::Probe(spec.clone()));
+
+    world.put(vec![edited]);
+    run_assigned(&mut world, 8, BAD);
+
+    assert_eq!(outage::of_check(&world.state, CHECK).map(|outage| outage.start_us), Some(start_us));
+}

@@ -19,7 +19,7 @@ use crate::checks::results;
 use crate::checks::zones::evaluation::Evaluation;
 use crate::checks::{self, prober_state, verdict};
 use crate::slo::{self, bad_runs};
-use crate::state::State;
+use crate::state::{State, outage_key};
 use crate::table::pair_prefix;
 
 /// Returns the outage of an episode. Returns `None` if the alert is not about bad or slow runs.
@@ -128,8 +128,10 @@ fn period(state: &State, episode: &EpisodeRecord, runs: BadRuns, status: Status)
 /// Returns the outage of a check that is down, even if no alert covers it.
 pub fn of_check(state: &State, check: &str) -> Option<Outage> {
     let runs = of_down_check(state, check, None)?;
-    let (start_us, end_us) = (runs.first_us, runs.last_us.max(runs.first_us));
     let record = state.checks.get(check)?;
+    let start_us =
+        alerted_start_us(state, record).map_or(runs.first_us, |us| us.min(runs.first_us));
+    let end_us = runs.last_us.max(runs.first_us);
     let timeout_us = record.spec.as_ref().map_or(0, CheckSpec::longest_us);
     let good = state
         .voters
@@ -151,6 +153,21 @@ pub fn of_check(state: &State, check: &str) -> Option<Outage> {
         relapses: 0,
         pauses_us: 0,
     })
+}
+
+/// The start of a check's current failure, according to its alerts. Unlike the votes, they outlast
+/// an edit or a pause.
+fn alerted_start_us(state: &State, check: &CheckRecord) -> Option<i64> {
+    let outage = state.outages.get(&outage_key(&subjects::of_check(check, 0)))?;
+    let start_us = |episode: &EpisodeRecord| {
+        let runs = episode.outage?;
+        // A burn alert can also count other targets, slow runs and scattered errors.
+        let is_own = subjects::burn(episode).is_none_or(|burn| {
+            check.target_key.is_empty() && burn.max_duration_us == 0 && runs.good_between == 0
+        });
+        (is_own && episode.is_ongoing() && !bad_runs::is_over(&runs)).then_some(runs.first_us)
+    };
+    subjects::present_episodes(state, outage).filter_map(start_us).min()
 }
 
 /// Returns the bad runs of a check that is down. `known_us` is a time at which a quorum of probers
