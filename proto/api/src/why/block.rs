@@ -66,6 +66,11 @@ impl Why {
             AlertState::Resolved => 2,
             AlertState::Inactive => 3,
         });
+        // The user is already reading the output of this command.
+        let own_command = format!("`probity describe probe {name} ");
+        for words in why.alerts.iter_mut().filter_map(|alert| alert.explanation.as_mut()) {
+            words.next_step.take_if(|step| step.starts_with(&own_command));
+        }
         why.with_probe(probe, target)
     }
 

@@ -87,3 +87,18 @@ fn facts_of_a_past_alert_are_not_shown_as_current() {
     assert!(texts(&Why::of_alerts(past.clone())).contains(&change));
     assert!(!texts(&Why::of_probe(&probe(), None, past)).contains(&change));
 }
+
+#[test]
+fn probe_does_not_name_its_own_description_as_the_next_step() {
+    for (step, is_shown) in [
+        ("`probity describe probe shop -n default` shows the runs", false),
+        ("follow https://wiki.test/shop", true),
+    ] {
+        let explanation = Some(Explanation { next_step: Some(step.into()), ..Default::default() });
+        let alert = AlertStep { state: AlertState::Firing, explanation, ..Default::default() };
+
+        let rows = texts(&Why::of_probe(&probe(), None, vec![alert]));
+
+        assert_eq!(rows.contains(&format!("Next step: {step}")), is_shown, "{rows:?}");
+    }
+}
