@@ -197,3 +197,15 @@ fn add_and_delete_need_no_values_of_parameters() {
 
     assert!(said.contains("probe/shop deleted"), "{said}");
 }
+
+#[test]
+fn add_names_the_file_of_an_existing_credential() {
+    let up = Up::new();
+    let site = Recorder::start();
+    let add = format!("add http://{} --name shop -H X-Api-Key:", site.address);
+    run_line(&up, &format!("{add}old"), 0);
+
+    let said = run_line(&up, &format!("{add}new"), 1);
+
+    assert!(said.contains("secrets/shop-x-api-key\n"), "{said}");
+}

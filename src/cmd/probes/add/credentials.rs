@@ -3,7 +3,7 @@
 //! Each secret gets an `.allow` file for its host. An existing secret is never overwritten, because
 //! another resource may use it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use probity_proto::secret_refs;
@@ -39,6 +39,19 @@ pub(super) fn is_credential(name: &str, value: &str) -> bool {
     WORDS.iter().any(|word| name.contains(word))
         && !value.is_empty()
         && !value.contains(secret_refs::START)
+}
+
+/// The secrets to which a part of a document refers.
+pub(super) fn secret_names(value: &Value) -> BTreeSet<String> {
+    if let Some(name) = value["secretRef"].as_str() {
+        return BTreeSet::from([name.to_owned()]);
+    }
+    match value {
+        Value::String(text) => secret_refs::names(text).map(str::to_owned).collect(),
+        Value::Array(items) => items.iter().flat_map(secret_names).collect(),
+        Value::Object(all) => all.values().flat_map(secret_names).collect(),
+        Value::Null | Value::Bool(_) | Value::Number(_) => BTreeSet::new(),
+    }
 }
 
 impl<'a> Credentials<'a> {

@@ -15,7 +15,7 @@ use probity_rpc::v1::SourceFile;
 use serde::Serialize;
 use serde_json::Value;
 
-use super::credentials::Credentials;
+use super::credentials::{Credentials, secret_names};
 use super::flags::Flags;
 use super::folder::{Folder, Known};
 use super::stored::Stored;
@@ -164,9 +164,11 @@ impl Planner<'_> {
                 "probe {name} already has this target, so nothing was written: change it with \
                  `probity edit probe/{name}`, or add a second probe with another --name"
             );
-            if !secrets.is_empty() {
-                let dir = self.around.secrets_dir.display();
-                message += &format!("; to change a credential, replace its file in {dir}");
+            let used = secret_names(&known.probe_document()["spec"]);
+            if !secrets.is_empty() && !used.is_empty() {
+                let paths = used.iter().map(|name| self.around.secrets_dir.join(name));
+                let files = Vec::from_iter(paths.map(|path| path.display().to_string()));
+                message += &format!("; to change a credential, write it to {}", files.join(" or "));
             }
             return Err(Fail::no(message));
         }
