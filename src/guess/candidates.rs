@@ -45,6 +45,10 @@ fn is_address(word: &str) -> bool {
     word.contains("://") || word.contains('.') && !is_file(word)
 }
 
+fn is_name(word: &str) -> bool {
+    probity_proto::names::Name::check(word).is_ok()
+}
+
 fn is_file(word: &str) -> bool {
     [".yaml", ".yml", ".json"].iter().any(|end| word.ends_with(end))
 }
@@ -127,6 +131,9 @@ fn of_kind(verb: &str, kind: Kind, rest: &[String]) -> Option<Words> {
         "delete" if kind == Kind::Prober => "delete prober".to_owned(),
         "delete" | "unsilence" if kind == Kind::Silence => "delete silence".to_owned(),
         "ack" | "silence" if alert_sources::KINDS.contains(&kind) => format!("{verb} {singular}"),
+        "add" if kind == Kind::PROBE && rest.first().is_some_and(|word| is_name(word)) => {
+            "add --name".to_owned()
+        }
         "add" | "run" | "pause" | "resume" | "history" if kind == Kind::PROBE => {
             return of_verb(verb, rest).into_iter().next();
         }

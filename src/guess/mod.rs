@@ -19,6 +19,11 @@ use crate::client::kind::Kind;
 
 /// The number of arguments that one suggestion may correct.
 const REPAIRS_MAX: usize = 3;
+/// These commands change nothing, so a suggestion may omit a flag that they lack.
+const READING_COMMANDS: [&str; 6] = ["get", "describe", "events", "history", "audit", "status"];
+/// The flags of other tools for values that Probity takes as arguments.
+const ARGUMENT_FLAGS: [&str; 7] =
+    ["--url", "--target", "--name", "--body", "--message", "-m", "--text"];
 /// The flags whose values can be secrets.
 const SECRET_FLAGS: [&str; 16] = [
     "--notify",
@@ -59,12 +64,11 @@ pub(crate) fn suggest(args: &[String]) -> Option<String> {
     if matches!(check(&words), None | Some(Problem::Missing(_))) && !is_misread(&words) {
         all.clear();
     }
-    all.push(words);
-    let mut repaired = all.into_iter().filter_map(|mut words| {
-        words.extend_from_slice(&flags);
-        repair(words, REPAIRS_MAX)
-    });
-    let found = repaired.find(|found| found != args && !is_misread(found))?;
+    all.push(words.clone());
+    let lines = all.iter().map(|one| [one.as_slice(), flags.as_slice()].concat());
+    let mut repaired = lines.filter_map(|line| repair(line, REPAIRS_MAX));
+    let found = repaired.find(|found| found != args && !is_misread(found));
+    let found = found.or_else(|| without_unknown_flags(&all, &words, &flags))?;
     Some(spell(&found))
 }
 
@@ -127,6 +131,37 @@ fn split(root: &clap::Command, args: &[String]) -> (Vec<String>, Vec<String>) {
     (words, globals)
 }
 
+/// Omits unknown flags, if the user has mistaken the name of a command that only reads.
+fn without_unknown_flags(
+    candidates: &[Vec<String>],
+    typed: &[String],
+    flags: &[String],
+) -> Option<Vec<String>> {
+    let words =
+        candidates.iter().find(|words| matches!(check(words), None | Some(Problem::Missing(_))))?;
+    if words.as_slice() == typed || !READING_COMMANDS.contains(&words.first()?.as_str()) {
+        return None;
+    }
+    let mut args = words.clone();
+    for flag in flags.chunk_by(|_, next| !next.starts_with('-')) {
+        args = repair([args.as_slice(), flag].concat(), REPAIRS_MAX).unwrap_or(args);
+    }
+    repair(args, REPAIRS_MAX)
+}
+
+/// Replaces the flag at `at` by its value, if the command lacks an argument.
+fn as_argument(args: &[String], at: usize) -> Option<Vec<String>> {
+    if !matches!(check(&args[..at]), Some(Problem::Missing(_))) {
+        return None;
+    }
+    let mut args = args.to_vec();
+    let flag = args.remove(at);
+    if let Some((_, value)) = flag.split_once('=') {
+        args.insert(at, value.to_owned());
+    }
+    Some(args)
+}
+
 fn repair(mut args: Vec<String>, repairs_left: usize) -> Option<Vec<String>> {
     let (word, similar) = match check(&args) {
         None => return Some(args),
@@ -149,6 +184,11 @@ fn repair(mut args: Vec<String>, repairs_left: usize) -> Option<Vec<String>> {
             args.insert(at, (*flag).to_owned());
             repair_after(flag, args, repairs_left)
         });
+    }
+    if ARGUMENT_FLAGS.contains(&word.as_str())
+        && let Some(found) = as_argument(&args, at).and_then(|args| repair(args, repairs_left - 1))
+    {
+        return Some(found);
     }
     let mut flags = vocabulary::flags_like(&word);
     flags.extend(similar.as_deref().filter(|flag| vocabulary::is_typo(&word, flag)));

@@ -24,6 +24,11 @@ const GUESSES: &[(&str, &str)] = &[
     ("receiver rm chat", "delete receiver chat"),
     ("logs shop -f", "events --for shop --watch"),
     ("create probe https://a.test", "add https://a.test"),
+    ("logs shop --tail 20", "events --for shop"),
+    ("logs shop --tail=20 -f", "events --for shop --watch"),
+    ("incident comment 1 --body full", "incident note 1 full"),
+    ("incident note 1 --body=full", "incident note 1 full"),
+    ("create probe api --url https://a.test", "add --name api https://a.test"),
     ("create -f a.yaml", "apply -f a.yaml"),
     ("create slo web", "apply --file PATH"),
     ("apply a.yaml", "apply --file a.yaml"),
@@ -56,7 +61,9 @@ fn guess_leads_to_the_command_that_works() {
 
 #[test]
 fn nothing_is_suggested_without_an_equivalent() {
-    for typed in ["frobnicate", "delete probe shop --dry-run", "get probes --sort-by x"] {
+    for typed in
+        ["frobnicate", "rm shop --dry-run", "delete probe shop --dry-run", "get probes --sort-by x"]
+    {
         assert_eq!(suggest(&words(typed)), None, "{typed}");
     }
 }
