@@ -79,9 +79,10 @@ impl Downtime {
 fn outages_in(history: &History, step: usize) -> impl Iterator<Item = (&DownPeriod, Range<f64>)> {
     let from_s = (step as i64 * history.step_seconds) as f64;
     let until_s = from_s + history.step_seconds as f64;
-    let parts = history.outages.iter().map(move |outage| {
+    let all = history.outages.iter().flat_map(|outage| outage.parts().map(move |p| (outage, p)));
+    let parts = all.map(move |(outage, part)| {
         let [start, end] =
-            [outage.start, outage.end].map(|at| at.duration_since(history.from).as_secs_f64());
+            [part.start, part.end].map(|at| at.duration_since(history.from).as_secs_f64());
         (outage, start.max(from_s)..end.min(until_s))
     });
     parts.filter(|(_, part)| !part.is_empty())
@@ -119,7 +120,7 @@ mod tests {
                 down_seconds: vec![down_seconds],
                 ..Series::default()
             },
-            outages: vec![DownPeriod { start, end, down_seconds, is_estimate: false }],
+            outages: vec![DownPeriod { start, end, down_seconds, ..DownPeriod::default() }],
             ..History::default()
         }
     }

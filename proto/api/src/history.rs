@@ -28,7 +28,7 @@ pub struct History {
     /// Like `zones`, with the probers of `up` as one zone. Absent if there are no such probers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pools: Vec<Series>,
-    /// The outages in this period, oldest first.
+    /// The outages of each target in this period, oldest first. Those of two targets can overlap.
     #[serde(default)]
     pub outages: Vec<DownPeriod>,
     /// How many targets are left out, because the probe has more than 500.

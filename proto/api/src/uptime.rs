@@ -1,6 +1,8 @@
 //! Uptime, and the report about it for one month. The web page and the command share its words and
 //! its CSV.
 
+use std::ops::Range;
+
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use probity_proto::percent;
@@ -22,37 +24,78 @@ pub fn uptime_percent(share: f64) -> String {
     format!("{:.3}", percent::round((share * 1e6) as u64, 3) as f64 / 1e4)
 }
 
-/// A period in which a probe failed in at least one zone.
-#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize, JsonSchema)]
+/// An outage: a period in which one target of a probe failed in at least one zone.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct DownPeriod {
+    /// The key of the target. Absent for a probe without `targets`, and for an estimate.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub target: String,
     /// The first bad run, or the start of the requested period.
     #[schemars(with = "Time")]
     pub start: Timestamp,
     /// The next good run, or the end of what is known in the requested period.
     #[schemars(with = "Time")]
     pub end: Timestamp,
-    /// The downtime. It is less than the length if some zones or targets worked.
+    /// The probe's downtime. It is less than the length if some zones or targets worked.
     pub down_seconds: f64,
     /// Whether only counts of runs are stored. The outage then lies between the two times.
     pub is_estimate: bool,
+    /// The downtime of the target alone. Absent if it equals `downSeconds`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub target_down_seconds: Option<f64>,
+    /// True if the target still fails.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_ongoing: bool,
+    /// The periods without results, oldest first. They are not downtime.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub gaps: Vec<OutageGap>,
+}
+
+/// A part of an outage without results, for example during a restart of Probity.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize, JsonSchema)]
+pub struct OutageGap {
+    /// When the last result before it expired.
+    #[schemars(with = "Time")]
+    pub start: Timestamp,
+    /// The next bad run.
+    #[schemars(with = "Time")]
+    pub end: Timestamp,
 }
 
 impl DownPeriod {
-    /// Whether all zones and targets are known to have failed from the start to the end.
+    /// The periods between the gaps, oldest first.
+    pub fn parts(&self) -> impl Iterator<Item = Range<Timestamp>> {
+        let starts = std::iter::once(self.start).chain(self.gaps.iter().map(|gap| gap.end));
+        let ends = self.gaps.iter().map(|gap| gap.start).chain([self.end]);
+        starts.zip(ends).map(|(start, end)| start..end)
+    }
+
+    /// The length without the gaps.
+    pub fn watched_seconds(&self) -> f64 {
+        self.parts().map(|part| part.end.duration_since(part.start).as_secs_f64()).sum()
+    }
+
+    /// The downtime of the target, however many other targets the probe has.
+    pub fn own_down_seconds(&self) -> f64 {
+        self.target_down_seconds.unwrap_or(self.down_seconds)
+    }
+
+    /// Whether all zones and targets are known to have failed in all its parts.
     pub fn is_whole(&self) -> bool {
-        let length = self.end.duration_since(self.start).as_secs_f64();
-        !self.is_estimate && self.down_seconds >= length - 0.001
+        !self.is_estimate && self.down_seconds >= self.watched_seconds() - 0.001
     }
 
     /// Says why the downtime differs from the length. Can be empty.
     pub fn remark(&self) -> &'static str {
         if self.is_estimate {
             "estimated from counts of runs"
-        } else if self.is_whole() {
+        } else if self.own_down_seconds() < self.watched_seconds() - 0.001 {
+            "failed in part"
+        } else if self.gaps.is_empty() {
             ""
         } else {
-            "failed in part"
+            "partly without data"
         }
     }
 }

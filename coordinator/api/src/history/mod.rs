@@ -3,6 +3,7 @@
 //! The history is stored in time buckets. The replica's thread only looks up where the requested
 //! buckets are, and another thread reads their files.
 
+mod outages;
 mod period;
 mod sums;
 mod uptime;
@@ -97,9 +98,10 @@ async fn read(
     node.run_blocking(move || {
         let load = |hash| files.as_ref()?.read(hash);
         let missing_files = selection.read_pieces(load, |check, piece| {
+            let target = CheckName::parse(check).map_or("", |name| name.target);
             for place in owners.get(check).into_iter().flatten() {
                 let Reading { sums, uptime, .. } = &mut readings[*place];
-                uptime.add(piece, &pools);
+                uptime.add(target, piece, &pools);
                 if let Piece::Runs(zone, cells) = piece {
                     sums.add(steps, pools.get(zone).map_or(zone, String::as_str), cells);
                 }

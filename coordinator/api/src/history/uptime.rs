@@ -7,15 +7,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use probity_api::{DownPeriod, History, Series};
-use probity_coordinator_node::dates;
 use probity_core::history::{Counts, DownSpan, Piece, TimeCell};
 use probity_core::{State, account, checks};
 use probity_proto::v1::Reason;
 
+use super::outages::{OUTAGES_MAX, Outages, join_parts};
 use super::period::Steps;
 
-/// Further outages of one probe are joined with their neighbours.
-const OUTAGES_MAX: usize = 5_000;
 /// Further zones get no times of their own. An answer has fewer.
 const ZONES_MAX: usize = 32;
 /// A single bad run is an outage if it stands for longer than this.
@@ -112,17 +110,24 @@ pub(super) struct Uptime {
     targets: usize,
     total: Lane,
     zones: BTreeMap<String, Lane>,
-    outages: Vec<DownSpan>,
+    outages: Outages,
 }
 
 impl Uptime {
     pub(super) fn new(steps: Steps, timing: Timing, targets: usize) -> Uptime {
         let zones = BTreeMap::new();
-        Uptime { steps, timing, targets, total: Lane::default(), zones, outages: Vec::new() }
+        Uptime {
+            steps,
+            timing,
+            targets,
+            total: Lane::default(),
+            zones,
+            outages: Outages::new(targets),
+        }
     }
 
-    /// `pools` renames stored zones.
-    pub(super) fn add(&mut self, piece: Piece<'_>, pools: &BTreeMap<String, String>) {
+    /// Adds a piece of the target with this key. `pools` renames stored zones.
+    pub(super) fn add(&mut self, target: &str, piece: Piece<'_>, pools: &BTreeMap<String, String>) {
         match piece {
             Piece::Runs(label, cells) => {
                 let zone = find_lane(&mut self.zones, label, pools);
@@ -140,7 +145,7 @@ impl Uptime {
                     lane.labels.insert(label.clone());
                     lane.add_times(self.steps, cells);
                 }
-                times.outages.iter().for_each(|span| span.add_to(&mut self.outages, OUTAGES_MAX));
+                self.outages.add(target, times);
             }
         }
     }
@@ -153,11 +158,11 @@ impl Uptime {
             let times = self.zones.get(&series.zone).map(|lane| self.times(lane));
             self.fill_series(series, &times.unwrap_or_default());
         }
-        let recorded = self.outages.iter().map(|span| period(span, self.targets_in(span, &total)));
+        history.outages = self.outages.list(|span| self.targets_in(span, &total));
         let estimated = self.estimated_outages(&total).into_iter();
         let estimated =
-            estimated.map(|span| DownPeriod { is_estimate: true, ..period(&span, 1.0) });
-        history.outages = recorded.chain(estimated).collect();
+            estimated.map(|span| DownPeriod { is_estimate: true, ..join_parts(&[span], 1.0) });
+        history.outages.extend(estimated);
         history.outages.sort_by_key(|outage| outage.start);
     }
 
@@ -248,16 +253,6 @@ fn find_lane<'a>(
     Some(zones.entry(zone.to_owned()).or_default())
 }
 
-fn period(span: &DownSpan, targets: f64) -> DownPeriod {
-    let down_ms = (span.down_ms as f64 / targets).min((span.until_ms - span.from_ms) as f64);
-    DownPeriod {
-        start: dates::of_ledger(span.from_ms * 1_000),
-        end: dates::of_ledger(span.until_ms * 1_000),
-        down_seconds: down_ms.round() / 1e3,
-        is_estimate: false,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use probity_core::history::{Cell, Tier, Times};
@@ -269,7 +264,7 @@ mod tests {
     fn four_hours(timing: Timing, targets: usize, pieces: &[Piece<'_>]) -> History {
         let steps = Steps { tier: Tier::HOURS, from_us: 0, step_us: HOUR_MS * 1_000, count: 4 };
         let mut uptime = Uptime::new(steps, Timing { now_ms: 4 * HOUR_MS, ..timing }, targets);
-        pieces.iter().for_each(|piece| uptime.add(*piece, &BTreeMap::new()));
+        pieces.iter().for_each(|piece| uptime.add("", *piece, &BTreeMap::new()));
         let mut history = History::default();
         uptime.fill(&mut history);
         history
@@ -316,6 +311,7 @@ mod tests {
         assert_eq!(history.total.watched_seconds, [3_600.0, 0.0, 0.0, 0.0]);
         assert_eq!(history.total.down_seconds[0], 300.0);
         assert_eq!(history.outages[0].down_seconds, 300.0);
-        assert_eq!(history.outages[0].remark(), "failed in part");
+        assert_eq!(history.outages[0].own_down_seconds(), 600.0);
+        assert!(!history.outages[0].is_whole());
     }
 }

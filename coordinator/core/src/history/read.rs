@@ -13,7 +13,7 @@ use super::open::read_zones;
 use super::shift::Shift;
 use super::tally::Tally;
 use super::tier::Tier;
-use super::uptime::{self, Times};
+use super::uptime::{self, DownSpan, Times};
 use crate::state::State;
 
 /// Everything that a history query needs from the state. It holds a copy of the newest buckets of
@@ -154,15 +154,27 @@ impl Selection {
             });
         }
         times.zones.retain(|_, cells| !cells.is_empty());
-        times.outages.retain_mut(|span| {
-            let whole_ms = i128::from(span.until_ms) - i128::from(span.from_ms);
-            let by_ms = self.shift.distance_us(span.from_ms.saturating_mul(1_000)) / 1_000;
-            span.from_ms = span.from_ms.saturating_add(by_ms).max(self.time_us.start / 1_000);
-            span.until_ms = span.until_ms.saturating_add(by_ms).min(self.time_us.end / 1_000);
-            let kept_ms = i128::from(span.until_ms.saturating_sub(span.from_ms));
-            span.down_ms = (i128::from(span.down_ms) * kept_ms / whole_ms.max(1)) as i64;
-            kept_ms > 0
+        times.is_ongoing &= times.outages.last().is_some_and(|last| {
+            let until_ms = last.until_ms.saturating_add(self.shift_ms(last));
+            until_ms <= self.time_us.end / 1_000
         });
+        times.outages.retain_mut(|span| self.cut_span(span));
+        times.gaps.retain_mut(|span| self.cut_span(span));
         times
+    }
+
+    fn shift_ms(&self, span: &DownSpan) -> i64 {
+        self.shift.distance_us(span.from_ms.saturating_mul(1_000)) / 1_000
+    }
+
+    /// Cuts a span to the selected time. Returns whether a part of it is left.
+    fn cut_span(&self, span: &mut DownSpan) -> bool {
+        let whole_ms = i128::from(span.until_ms) - i128::from(span.from_ms);
+        let by_ms = self.shift_ms(span);
+        span.from_ms = span.from_ms.saturating_add(by_ms).max(self.time_us.start / 1_000);
+        span.until_ms = span.until_ms.saturating_add(by_ms).min(self.time_us.end / 1_000);
+        let kept_ms = i128::from(span.until_ms.saturating_sub(span.from_ms));
+        span.down_ms = (i128::from(span.down_ms) * kept_ms / whole_ms.max(1)) as i64;
+        kept_ms > 0
     }
 }

@@ -112,7 +112,8 @@ rules! {
     /// Records get fields that no decision reads. After a rollback, the last release would hash
     /// them when it loads a record, and drop them when it saves one, so its repairs never end.
     AddedFields = 6;
-    /// A wrong step of the clocks drops no uptime, and closes no period of an SLO.
+    /// A wrong step of the clocks drops no uptime, and closes no period of an SLO. The history
+    /// also stores the gaps in an outage.
     HistoryOutlastsSteps = 6;
     /// The hourly history is kept for over two years instead of 90 days.
     HistoryForYears = 6;

@@ -17,6 +17,10 @@ use crate::state::{Rule, State};
 const OPEN_US: i64 = 15 * MINUTE_US;
 /// The outages of one check between two sweeps of a tier. Further ones are joined with the last.
 const OUTAGES_MAX: usize = 100;
+/// An outage continues across a time without results, such as a restart, of at most this length.
+const GAP_US_MAX: i64 = HOUR_US;
+/// An outage counts as ongoing while its next result is overdue by at most this long.
+const OVERDUE_US_MAX: i64 = 2 * MINUTE_US;
 const WHOLE_PPM: i64 = 1_000_000;
 
 /// Whether a check can get further results.
@@ -31,7 +35,7 @@ pub(crate) enum Future {
 pub(crate) enum Cutoff {
     /// In each period without a change, so the results before a gap in the log still count.
     EachPeriod,
-    /// Once for the whole timeline, up to command version 5.
+    /// Once for the whole timeline, up to command version 5. That version also stores no gaps.
     Timeline,
 }
 
@@ -75,8 +79,20 @@ pub(crate) fn take_settled(
 /// The times of a record until `now`, with those that are not settled yet.
 pub(crate) fn read_open(record: &OpenHistoryRecord, tier: Tier, now: i64) -> Times {
     let mut times = std::mem::take(&mut read_tiers(&record.times)[tier.id as usize]);
-    count(&mut times, tier, &Timeline::read(&record.timeline), now, Cutoff::EachPeriod);
+    let timeline = Timeline::read(&record.timeline);
+    count(&mut times, tier, &timeline, now, Cutoff::EachPeriod);
+    times.is_ongoing = times.outages.last().is_some_and(|last| is_ongoing(last, &timeline, now));
     times
+}
+
+/// Whether an outage ends only because a failing prober has not reported its next run yet.
+fn is_ongoing(outage: &DownSpan, timeline: &Timeline<'_>, now: i64) -> bool {
+    timeline.latest().any(|stretch| {
+        let known_us = stretch.until_us.min(now);
+        stretch.is_outage()
+            && known_us / 1_000 == outage.until_ms
+            && now - known_us <= OVERDUE_US_MAX
+    })
 }
 
 /// Moves the time before `until_us` from the timeline into the times.
@@ -122,6 +138,19 @@ fn count(times: &mut Times, tier: Tier, timeline: &Timeline<'_>, until_us: i64, 
         let standing = stretches.iter().filter(|s| (s.from_us..s.until_us).contains(&pair[0]));
         let start_us = pair[0].max(pair[1] - tier.span_us_max);
         count_period(times, tier, standing, start_us / 1_000..pair[1] / 1_000);
+    }
+    match cutoff {
+        Cutoff::EachPeriod => add_gaps(times, timeline, until_us),
+        Cutoff::Timeline => {}
+    }
+}
+
+/// Adds each gap that begins by `until_us` in full, because its bad run then leaves the timeline.
+fn add_gaps(times: &mut Times, timeline: &Timeline<'_>, until_us: i64) {
+    for Range { start, end } in timeline.gaps_us() {
+        if start <= until_us && end - start <= GAP_US_MAX && times.gaps.len() < OUTAGES_MAX {
+            times.gaps.push(DownSpan { from_ms: start / 1_000, until_ms: end / 1_000, down_ms: 0 });
+        }
     }
 }
 
@@ -192,4 +221,69 @@ fn spread(cells: &mut Vec<TimeCell>, tier: Tier, period_ms: &Range<i64>, down_pp
         }
     }
     sum_ms
+}
+
+#[cfg(test)]
+mod tests {
+    use probity_proto::times::SECOND_US;
+
+    use super::*;
+
+    /// One prober with a run every 5 s. Each stretch is bad or not, and has its seconds.
+    fn record_of(stretches: &[(bool, i64, i64)]) -> OpenHistoryRecord {
+        let mut timeline = Timeline::default();
+        for &(is_bad, from_s, until_s) in stretches {
+            let [from_us, last_us, until_us] =
+                [from_s, until_s - 5, until_s].map(|s| s * SECOND_US);
+            timeline.add(Stretch {
+                prober: b"a",
+                label: b"eu",
+                zone: b"eu",
+                is_bad,
+                from_us,
+                last_us,
+                until_us,
+            });
+        }
+        OpenHistoryRecord { timeline: timeline.write(), ..OpenHistoryRecord::default() }
+    }
+
+    #[test]
+    fn gap_is_read_once_wherever_the_timeline_is_settled() {
+        for settled_s in [0, 50, 100, 120, 150, 300] {
+            let mut record = record_of(&[(true, 10, 100), (true, 150, 200)]);
+
+            settle(&mut record, settled_s * SECOND_US, Cutoff::EachPeriod);
+
+            let gap = DownSpan { from_ms: 100_000, until_ms: 150_000, down_ms: 0 };
+            assert_eq!(read_open(&record, Tier::HOURS, HOUR_US).gaps, [gap], "{settled_s}");
+        }
+    }
+
+    #[test]
+    fn long_gap_and_gap_of_the_last_release_are_not_stored() {
+        for (next_s, cutoff) in [(4_000, Cutoff::EachPeriod), (150, Cutoff::Timeline)] {
+            let mut record = record_of(&[(true, 10, 100), (true, next_s, 5_000)]);
+
+            settle(&mut record, 2 * HOUR_US, cutoff);
+
+            assert!(read_open(&record, Tier::HOURS, 2 * HOUR_US).gaps.is_empty(), "{cutoff:?}");
+        }
+    }
+
+    #[test]
+    fn outage_is_ongoing_until_a_good_run_or_a_long_silence() {
+        let failing = record_of(&[(true, 10, 100)]);
+        let recovered = record_of(&[(true, 10, 100), (false, 100, 105)]);
+        for (record, now_s, expected) in [
+            (&failing, 98, true),
+            (&failing, 110, true),
+            (&failing, 300, false),
+            (&recovered, 102, false),
+        ] {
+            let times = read_open(record, Tier::HOURS, now_s * SECOND_US);
+
+            assert_eq!(times.is_ongoing, expected, "at {now_s} s");
+        }
+    }
 }

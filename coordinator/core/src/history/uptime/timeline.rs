@@ -1,5 +1,8 @@
 //! The newest results of a check, as stretches of time in which one prober had one outcome.
 
+use std::collections::BTreeSet;
+use std::ops::Range;
+
 use probity_proto::times::MINUTE_US;
 
 use crate::checks::assign::JOB;
@@ -102,6 +105,25 @@ impl<'a> Timeline<'a> {
         }
         self.stretches.push(new);
         true
+    }
+
+    /// The periods without any result that follow a bad run, and that a later result has ended.
+    pub(super) fn gaps_us(&self) -> Vec<Range<i64>> {
+        let gap_after = |bad: &Stretch<'_>| {
+            let later = self.stretches.iter().filter(|s| s.until_us > bad.until_us);
+            Some(bad.until_us..later.map(|s| s.from_us).min()?)
+        };
+        let all = self.stretches.iter().filter(|s| s.is_bad).filter_map(gap_after);
+        let mut gaps: Vec<_> = all.filter(|gap| !gap.is_empty()).collect();
+        gaps.sort_by_key(|gap| gap.start);
+        gaps.dedup();
+        gaps
+    }
+
+    /// The latest stretch of each prober.
+    pub(super) fn latest(&self) -> impl Iterator<Item = &Stretch<'a>> {
+        let mut seen = BTreeSet::new();
+        self.stretches.iter().rev().filter(move |stretch| seen.insert(stretch.prober))
     }
 
     /// The stretches, with each change dated by the first prober that saw it. The others had no run

@@ -11,6 +11,7 @@ const LANE: u8 = 0xff;
 const TOTAL: u8 = b't';
 const ZONE: u8 = b'z';
 const OUTAGES: u8 = b'o';
+const GAPS: u8 = b'g';
 
 /// The times of one bucket. A bucket can have several cells, which readers add up.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -62,6 +63,10 @@ pub struct Times {
     pub zones: BTreeMap<String, Vec<TimeCell>>,
     /// An outage can go on in the next part.
     pub outages: Vec<DownSpan>,
+    /// The periods without any result that follow a bad run. They have no downtime.
+    pub gaps: Vec<DownSpan>,
+    /// Whether the last of `outages` still lasts. This is not stored.
+    pub is_ongoing: bool,
 }
 
 /// Whether a name in a segment is that of a lane, and not that of a zone.
@@ -79,6 +84,7 @@ impl Times {
             match name {
                 [LANE, TOTAL] => times.total.extend(unpack(rows).map(cell)),
                 [LANE, OUTAGES] => times.outages.extend(unpack(rows).map(span)),
+                [LANE, GAPS] => times.gaps.extend(unpack(rows).map(span)),
                 [LANE, ZONE, label @ ..] => {
                     let label = String::from_utf8_lossy(label).into_owned();
                     times.zones.insert(label, unpack(rows).map(cell).collect());
@@ -96,8 +102,10 @@ impl Times {
         for (label, cells) in &self.zones {
             put_lane(&mut out, &[&[LANE, ZONE], label.as_bytes()].concat(), cells.iter().map(row));
         }
-        let outages = self.outages.iter().map(|span| [span.from_ms, span.until_ms, span.down_ms]);
-        put_lane(&mut out, &[LANE, OUTAGES], outages);
+        for (name, spans) in [(OUTAGES, &self.outages), (GAPS, &self.gaps)] {
+            let rows = spans.iter().map(|span| [span.from_ms, span.until_ms, span.down_ms]);
+            put_lane(&mut out, &[LANE, name], rows);
+        }
         out
     }
 }
