@@ -1,5 +1,6 @@
 //! Reads the uptime and the outages of all probes in one month, from their history.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use jiff::civil::Date;
@@ -12,16 +13,18 @@ use probity_core::{Record, State, checks, resource_key};
 use probity_proto::ResourceKind;
 use probity_proto::times::HOUR_US;
 use probity_proto::v1::Resource;
+use serde_json::Value;
 
 use crate::as_of::as_of;
 use crate::error::{ViewError, bad_request};
 use crate::history::{CHECKS_MAX, HistoryOf, Period, histories};
 use crate::incremental::{StateReader, fold_kind};
+use crate::owner_texts::display_name;
 use crate::scope::Scope;
 
 /// The hours of this many probes are in memory at once, which takes about 25 MiB with three zones.
 const BATCH_MAX: usize = 50;
-/// With these, a page has at most about 1 MiB of JSON.
+/// The outages of each target. A page has under 1,000 targets, so its JSON has a few MiB at most.
 const OUTAGES_LISTED: usize = 20;
 
 /// Which report a reader asks for.
@@ -43,6 +46,8 @@ struct Chosen {
     batches: Vec<Vec<HistoryOf>>,
     /// For each probe, the time whose history has been pruned.
     pruned_us: Vec<Range<i64>>,
+    /// For each probe, its display name.
+    display_names: Vec<Option<Value>>,
     /// The most checks that a probe of the last batch has.
     widest: usize,
     checks: usize,
@@ -64,6 +69,7 @@ impl Chosen {
             [probe.created_at_us, pruned_until_us(state, Tier::HOURS).unwrap_or(0)]
                 .map(|at_us| time.date_us(at_us) + time.ahead_us());
         self.pruned_us.push(from_us..until_us);
+        self.display_names.push(display_name(probe));
         self.checks += checks;
         self.widest = self.widest.max(checks);
         // The probes of a batch get equal shares of the limit for checks.
@@ -104,6 +110,9 @@ pub(crate) async fn read(
     }
     for (probe, pruned_us) in report.items.iter_mut().zip(chosen.pruned_us) {
         probe.is_pruned = pruned_us.start.max(hours_us.start) < pruned_us.end.min(hours_us.end);
+    }
+    for (probe, name) in report.items.iter_mut().zip(chosen.display_names) {
+        probe.metadata.display_name = name;
     }
     if chosen.has_more {
         let last = report.items.last().map(|probe| &probe.metadata);
@@ -159,8 +168,13 @@ fn item(of: HistoryOf, history: History, length_us: i64) -> ProbeUptime {
     let sum = |seconds: &[f64]| (seconds.iter().fold(0.0, |sum, s| sum + s) * 1e3).round() / 1e3;
     let watched_seconds = sum(&total.watched_seconds);
     let outage_count = outages.len();
-    outages.sort_by(|a, b| b.down_seconds.total_cmp(&a.down_seconds));
-    outages.truncate(OUTAGES_LISTED);
+    outages.sort_by(|a, b| b.own_down_seconds().total_cmp(&a.own_down_seconds()));
+    let mut counts = BTreeMap::<String, usize>::new();
+    outages.retain(|outage| {
+        let count = counts.entry(outage.target.clone()).or_default();
+        *count += 1;
+        *count <= OUTAGES_LISTED
+    });
     outages.shrink_to_fit();
     outages.sort_by_key(|outage| outage.start);
     ProbeUptime {
@@ -179,6 +193,7 @@ fn item(of: HistoryOf, history: History, length_us: i64) -> ProbeUptime {
 
 #[cfg(test)]
 mod tests {
+    use probity_api::DownPeriod;
     use probity_proto::v1::{HistorySegmentRecord, HistoryTier};
     use probity_rpc::access::{Caller, Credential, Grant};
 
@@ -213,6 +228,39 @@ mod tests {
             credential: Credential::Absent,
             origin: String::new(),
         })
+    }
+
+    #[test]
+    fn long_outages_of_one_target_do_not_displace_those_of_another() {
+        let outage = |target: &str, down_seconds| DownPeriod {
+            target: target.to_owned(),
+            down_seconds,
+            ..DownPeriod::default()
+        };
+        let mut outages = vec![outage("old", 600.0); 30];
+        outages.push(outage("shop", 25.0));
+
+        let probe = item(HistoryOf::default(), History { outages, ..History::default() }, HOUR_US);
+
+        assert_eq!(probe.outage_count, 31);
+        assert_eq!(probe.outages[OUTAGES_LISTED].target, "shop");
+    }
+
+    #[test]
+    fn report_has_the_display_name() {
+        let mut state = State::new();
+        state.resources.put(Resource {
+            kind: ResourceKind::Probe.name().to_owned(),
+            namespace: "shop".to_owned(),
+            name: "web".to_owned(),
+            document_json: r#"{"metadata": {"displayName": "=Tom, Co"}}"#.to_owned(),
+            ..Resource::default()
+        });
+
+        let page = FixedState::of(state).read("/api/v1/uptime", &shop_viewer()).expect("a page");
+
+        let lines = serde_json::from_value::<UptimeReport>(page).expect("a report").csv();
+        assert!(lines[1].ends_with(r#","'=Tom, Co""#), "{lines:?}");
     }
 
     #[test]

@@ -93,7 +93,7 @@ fn row(probe: &ProbeUptime) -> Markup {
 
 fn outages(report: &UptimeReport) -> Markup {
     let mut shown = report.outages();
-    shown.sort_by(|(_, a), (_, b)| b.down_seconds.total_cmp(&a.down_seconds));
+    shown.sort_by(|(_, a), (_, b)| b.own_down_seconds().total_cmp(&a.own_down_seconds()));
     shown.truncate(OUTAGES_SHOWN);
     shown.sort_by_key(|(_, outage)| outage.start);
     let left_out = report.outage_count().saturating_sub(shown.len());
@@ -107,10 +107,16 @@ fn outages(report: &UptimeReport) -> Markup {
                 tbody {
                     @for (probe, outage) in shown {
                         tr {
-                            td { (name(probe)) }
+                            td {
+                                (name(probe))
+                                @if !outage.target.is_empty() { " " (text(&outage.target)) }
+                            }
                             td data-l="from" { (report.local_time(outage.start)) }
-                            td data-l="until" { (report.local_time(outage.end)) }
-                            td.top { (duration(outage.down_seconds)) }
+                            td data-l="until" {
+                                @if outage.is_ongoing { "ongoing" }
+                                @else { (report.local_time(outage.end)) }
+                            }
+                            td.top { (duration(outage.own_down_seconds())) }
                             td { (outage.remark()) }
                         }
                     }
@@ -125,7 +131,7 @@ fn outages(report: &UptimeReport) -> Markup {
 
 fn name(probe: &Metadata) -> Markup {
     html! {
-        a href=(probe_path(&probe.namespace, &probe.name)) data-row { (text(&probe.name)) }
+        a href=(probe_path(&probe.namespace, &probe.name)) data-row { (text(probe.shown_name())) }
         " " small { (text(&probe.namespace)) }
     }
 }

@@ -121,7 +121,7 @@ pub struct UptimeReport {
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ProbeUptime {
-    /// The namespace and the name of the probe.
+    /// The namespace, the name and the display name of the probe.
     pub metadata: Metadata,
     /// The share of the watched time without downtime. Absent without results.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -132,9 +132,9 @@ pub struct ProbeUptime {
     pub covered: f64,
     /// The downtime, with that of single bad runs.
     pub down_seconds: f64,
-    /// The number of outages.
+    /// The number of outages of all its targets.
     pub outage_count: usize,
-    /// The 20 outages with the most downtime, oldest first.
+    /// For each target, the 20 outages with the most downtime, oldest first.
     pub outages: Vec<DownPeriod>,
     /// How many targets are left out, because the probe has more than 500.
     pub targets_left_out: usize,
@@ -148,7 +148,7 @@ pub struct ProbeUptime {
 impl ProbeUptime {
     /// The downtime of the worst outage.
     pub fn longest_seconds(&self) -> Option<f64> {
-        self.outages.iter().map(|outage| outage.down_seconds).reduce(f64::max)
+        self.outages.iter().map(DownPeriod::own_down_seconds).reduce(f64::max)
     }
 
     /// Says what the numbers lack. Can be empty.
@@ -245,11 +245,12 @@ impl UptimeReport {
                 probe.outage_count.to_string(),
                 format!("{:.3}", probe.longest_seconds().unwrap_or(0.0)),
                 csv::text(&probe.remarks()),
+                csv::name(probe.metadata.shown_name()),
             ];
             cells.join(",")
         };
         let header = "namespace,probe,month,time_zone,uptime,down_seconds,watched_seconds,covered,\
-                      outages,longest_seconds,note";
+                      outages,longest_seconds,note,display_name";
         std::iter::once(header.to_owned()).chain(self.items.iter().map(row)).collect()
     }
 
@@ -263,10 +264,15 @@ impl UptimeReport {
                 format!("{:.0}", outage.end),
                 format!("{:.3}", outage.down_seconds),
                 csv::text(outage.remark()),
+                csv::name(probe.shown_name()),
+                csv::name(&outage.target),
+                format!("{:.3}", outage.own_down_seconds()),
+                outage.is_ongoing.to_string(),
             ];
             cells.join(",")
         };
-        let header = "namespace,probe,start,end,down_seconds,note";
+        let header = "namespace,probe,start,end,down_seconds,note,display_name,target,\
+                      target_down_seconds,ongoing";
         std::iter::once(header.to_owned()).chain(self.outages().into_iter().map(row)).collect()
     }
 }

@@ -53,6 +53,9 @@ pub struct ZoneRow {
     pub probe: String,
     /// The name of the probe, followed by `/KEY` if it has `targets`.
     pub name: String,
+    /// Like `name`, with the display name of the probe. Absent if the probe has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub display_name: Option<String>,
     /// The votes of all zones combined.
     pub verdict: Verdict,
     /// Whether a maintenance pauses the probe.

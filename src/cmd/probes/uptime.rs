@@ -10,7 +10,7 @@ use crate::client::api::{Api, encode, parse, print_answer};
 use crate::render::cells::{cell, duration, optional};
 use crate::render::output::{Column, Line, Table, print_lines};
 
-const COLUMNS: [Column<ProbeUptime>; 7] = [
+const COLUMNS: [Column<ProbeUptime>; 8] = [
     ("NAMESPACE", |p| cell(&p.metadata.namespace)),
     ("PROBE", |p| cell(&p.metadata.name)),
     ("UPTIME", |p| optional(&p.uptime.map(|share| uptime_percent(share) + "%"))),
@@ -18,6 +18,7 @@ const COLUMNS: [Column<ProbeUptime>; 7] = [
     ("OUTAGES", |p| cell(p.outage_count)),
     ("LONGEST", |p| duration(p.longest_seconds())),
     ("NOTE", |p| cell(p.remarks())),
+    ("DISPLAY NAME", |p| cell(p.metadata.shown_name())),
 ];
 
 pub(crate) async fn show(api: &mut Api, args: UptimeArgs, output: Output) -> Outcome {
@@ -47,24 +48,32 @@ fn lines(report: &UptimeReport, args: &UptimeArgs) -> Vec<Line> {
     let table = if args.outages {
         outages(report, first_column)
     } else {
-        Table::of(&COLUMNS[first_column..], report.worst_first())
+        let end = COLUMNS.len() - usize::from(!has_display_names(report));
+        Table::of(&COLUMNS[first_column..end], report.worst_first())
     };
     [vec![summary, Line::default()], table.lines()].concat()
 }
 
+fn has_display_names(report: &UptimeReport) -> bool {
+    report.items.iter().any(|probe| probe.metadata.display_name.is_some())
+}
+
 fn outages(report: &UptimeReport, first_column: usize) -> Table {
-    let header = ["NAMESPACE", "PROBE", "FROM", "UNTIL", "DOWN", "NOTE"];
-    let mut table = Table::new(&header[first_column..]);
+    let header = ["NAMESPACE", "PROBE", "FROM", "UNTIL", "DOWN", "NOTE", "TARGET", "DISPLAY NAME"];
+    let end = header.len() - usize::from(!has_display_names(report));
+    let mut table = Table::new(&header[first_column..end]);
     for (probe, outage) in report.outages() {
         let cells = [
             cell(&probe.namespace),
             cell(&probe.name),
             report.local_time(outage.start),
             report.local_time(outage.end),
-            duration(outage.down_seconds),
+            duration(outage.own_down_seconds()),
             cell(outage.remark()),
+            cell(&outage.target),
+            cell(probe.shown_name()),
         ];
-        table.row(cells.into_iter().skip(first_column));
+        table.row(cells.into_iter().take(end).skip(first_column));
     }
     table
 }

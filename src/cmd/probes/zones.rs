@@ -37,6 +37,10 @@ fn lines(table: &ZoneTable, args: &ZonesArgs, format: Format) -> Vec<Line> {
     if !others.is_empty() {
         header.push(format!("{} MORE (-o wide)", others.len()));
     }
+    let has_display_names = table.rows.iter().any(|row| row.display_name.is_some());
+    if has_display_names {
+        header.push("DISPLAY NAME".to_owned());
+    }
     let mut grid = Table::new(&Vec::from_iter(header.iter().map(String::as_str)));
     for row in &table.rows {
         let prefix =
@@ -46,6 +50,9 @@ fn lines(table: &ZoneTable, args: &ZonesArgs, format: Format) -> Vec<Line> {
         cells.extend(shown.iter().map(|zone| optional(&row.cell(zone).map(|c| words(c, format)))));
         if !others.is_empty() {
             cells.push(optional(&row.others(shown)));
+        }
+        if has_display_names {
+            cells.push(optional(&row.display_name));
         }
         grid.row(cells);
     }

@@ -19,6 +19,7 @@ use crate::as_of::as_of;
 use crate::convert::verdict;
 use crate::incremental::{StateReader, fold};
 use crate::overview::searched_text;
+use crate::owner_texts;
 use crate::scope::Scope;
 
 /// With 16 zones, one read of the state builds 1,600 cells.
@@ -154,8 +155,17 @@ fn row(state: &State, check: &CheckRecord) -> ZoneRow {
         namespace: check.namespace.clone(),
         probe: check.probe.clone(),
         name: check.check.split_once('/').unwrap_or_default().1.to_owned(),
+        display_name: display_name(state, check),
         verdict: verdict(check.verdict()),
         paused: is_paused(state, check),
         cells: view::of_check(state, check).iter().map(cell).collect(),
     }
+}
+
+fn display_name(state: &State, check: &CheckRecord) -> Option<String> {
+    let key = resource_key(ResourceKind::Probe.name(), &check.namespace, &check.probe);
+    let written = owner_texts::display_name(state.resources.get(&key)?)?;
+    let name = written.as_str().filter(|name| !name.trim().is_empty())?;
+    let slash = if check.target_key.is_empty() { "" } else { "/" };
+    Some(format!("{name}{slash}{}", check.target_key))
 }

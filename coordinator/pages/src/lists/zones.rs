@@ -107,7 +107,9 @@ fn name(row: &ZoneRow) -> Markup {
         Verdict::Unknown | Verdict::Other(_) => Mark::Unknown,
     };
     html! {
-        a href=(probe_path(&row.namespace, &row.probe)) data-row { (mark(state)) (text(&row.name)) }
+        a href=(probe_path(&row.namespace, &row.probe)) data-row {
+            (mark(state)) (text(row.display_name.as_ref().unwrap_or(&row.name)))
+        }
         @if row.namespace != "default" { " " small { (text(&row.namespace)) } }
         @if row.paused { " " small { "paused" } }
     }
