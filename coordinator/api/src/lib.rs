@@ -54,7 +54,7 @@ mod split_reads_tests;
 mod status;
 pub mod surroundings;
 mod survey;
-pub mod timing;
+mod timing;
 mod totals;
 mod uptime_report;
 mod waiting;

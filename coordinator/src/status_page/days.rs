@@ -13,20 +13,28 @@ use probity_coordinator_api::history::{HistoryOf, Period};
 use probity_coordinator_node::dates;
 use probity_coordinator_node::{Node, ProposeError};
 use probity_pages::Downtime;
-use probity_pages::public::Day;
+use probity_pages::public::{Day, ServiceOutage};
 use probity_proto::v1::{GameDayRecord, ProbeAccount, PublicService};
 
 use super::config::probes;
+use super::outages;
 
 const DAYS: i64 = 90;
 const HOUR_S: i64 = 3_600;
 
-/// Reads the downtime of a service for each day, oldest first, and its uptime in all these days.
+/// The last 90 days of a service.
+pub(super) struct Past {
+    /// The downtime on each day, oldest first.
+    pub(super) days: Vec<Day>,
+    pub(super) uptime: Option<f64>,
+    pub(super) outages: Vec<ServiceOutage>,
+}
+
 pub(super) async fn read(
     node: &Node,
     service: &PublicService,
     zone: &TimeZone,
-) -> Result<(Vec<Day>, Option<f64>), ProposeError> {
+) -> Result<Past, ProposeError> {
     let of = probes(service).map(|(namespace, probe)| HistoryOf {
         namespace: namespace.to_owned(),
         probe: probe.to_owned(),
@@ -36,18 +44,24 @@ pub(super) async fn read(
     let service = service.clone();
     let look = node.query(move |state, _| {
         let felt = state.game_days.iter().filter(|day| was_felt(day, &service));
-        let game_days: Vec<i64> = felt.map(|day| day.injected_at_us).collect();
+        let game_days: Vec<_> = felt.map(|day| (day.injected_at_us, day.ended_at_us)).collect();
         (state.now(), game_days)
     });
     let (now_us, game_days) = look.await?;
     let now = dates::timestamp(now_us);
     let (mut days, uptime) = sum_days(&found, now, zone);
-    for at_us in game_days {
+    let mut outages = outages::of_service(&found);
+    for (at_us, ended_us) in game_days {
+        let start = dates::timestamp(at_us);
+        let end = if ended_us == 0 { now } else { dates::timestamp(ended_us) };
+        for outage in &mut outages {
+            outage.had_game_day |= outage.start <= end && start <= outage.end;
+        }
         if let Some(day) = day_of(&days, dates::date_us(at_us) / 1_000_000) {
             days[day].had_game_day = true;
         }
     }
-    Ok((days, uptime))
+    Ok(Past { days, uptime, outages })
 }
 
 /// Whether runs of the service failed during a game day.

@@ -5,6 +5,7 @@
 
 mod config;
 mod days;
+mod outages;
 mod reading;
 
 pub use config::check_time_zones;

@@ -12,9 +12,8 @@ use probity_core::alerting::failure::HasFailure;
 use probity_core::alerting::incidents::{self, Incident};
 use probity_core::alerting::outage::{self, Status};
 use probity_core::alerting::{AlertSource, HasSource, dependents};
-use probity_core::checks::prober_state;
 use probity_core::verdict::{self, Finding};
-use probity_core::{State, checks, maintenance, news, pair_prefix, resource_key};
+use probity_core::{State, checks, maintenance, news, resource_key};
 use probity_pages::public::{
     News, NewsDesk, NewsEditor, NewsSubject, PlannedWork, PublicStatus, Service, ServiceState,
 };
@@ -60,10 +59,15 @@ pub(crate) async fn read(
     let zone = TimeZone::get(&page.0.time_zone).unwrap_or(TimeZone::UTC);
     let mut services = Vec::new();
     for (i, chosen) in page.0.services.iter().enumerate() {
-        let (days, uptime) = days::read(node, chosen, &zone).await?;
+        let days::Past { days, uptime, outages } = days::read(node, chosen, &zone).await?;
         let own = page.clone();
         let present = node.query(move |state, _| service(state, &own, &own.0.services[i])).await?;
-        services.push(Service { days, uptime: uptime.filter(|_| page.0.show_uptime), ..present });
+        services.push(Service {
+            days,
+            outages,
+            uptime: uptime.filter(|_| page.0.show_uptime),
+            ..present
+        });
     }
     let own = page.clone();
     let see = move |all: &mut Vec<_>, state: &State, _: &Live<'_>, w: &MaintenanceWindowRecord| {
@@ -102,8 +106,6 @@ fn service(state: &State, page: &Page, service: &PublicService) -> Service {
     let worst = probes(service).map(|probe| probe_state(state, probe, target, &mut zones)).max();
     // If a broken zone has no public name, name none: users would think an unlisted zone works.
     let regions: Option<BTreeSet<_>> = zones.iter().map(|zone| region(state, page, zone)).collect();
-    let troubled_since =
-        probes(service).filter_map(|probe| troubled_since_us(state, probe, target)).min();
     Service {
         name: service.name.clone(),
         section: service.section.clone(),
@@ -111,7 +113,6 @@ fn service(state: &State, page: &Page, service: &PublicService) -> Service {
         when_down: service.when_down.clone(),
         regions: regions.into_iter().flatten().cloned().collect(),
         is_regional: !zones.is_empty(),
-        troubled_since: troubled_since.map(dates::timestamp),
         ..Service::default()
     }
 }
@@ -122,31 +123,6 @@ fn region<'a>(state: &State, page: &'a Page, zone: &str) -> Option<&'a String> {
         let mut labels = names::pools_by_label(state).into_iter().filter(|(_, pool)| pool == zone);
         labels.find_map(|(label, _)| page.0.regions.get(&label))
     })
-}
-
-/// Returns when the present bad runs of a probe began, even if they are too few for a verdict.
-fn troubled_since_us(state: &State, (namespace, name): (&str, &str), target: &str) -> Option<i64> {
-    let of_check = |(i, check): (usize, &CheckRecord)| {
-        let down = (check.verdict() == Verdict::Down).then_some(check.verdict_since_us);
-        if i >= TARGETS_IN_DETAIL {
-            return down;
-        }
-        let failing = state
-            .voters
-            .prefix(&pair_prefix(&check.check))
-            .filter(|v| prober_state::of(v).is_failing());
-        let first_bad = |voter: &VoterRecord| {
-            prober_state::of(voter)
-                .estimate_start_us(voter.last_bad_at_us, check.interval_us as i64)
-        };
-        failing.map(first_bad).chain(down).min()
-    };
-    let outages = api::timing::outages(state, namespace, name).into_iter();
-    let alerted = outages
-        .filter(|outage| target.is_empty() && !is_over(outage.status))
-        .map(|outage| outage.start_us);
-    let checks = shown_checks(state, namespace, name, target).enumerate();
-    checks.filter_map(of_check).chain(alerted).min()
 }
 
 /// The checks of a probe, or that of one target.
@@ -264,11 +240,8 @@ fn planned_work(
         return None;
     }
     let find = |kind, name| state.resources.get(&resource_key(kind, &window.namespace, name));
-    let Some(Spec::Maintenance(spec)) =
-        &find(ResourceKind::Maintenance.name(), &window.maintenance)?.spec
-    else {
-        return None;
-    };
+    let resource = find(ResourceKind::Maintenance.name(), &window.maintenance)?;
+    let Some(Spec::Maintenance(spec)) = &resource.spec else { return None };
     let mut services = Vec::new();
     for service in &page.0.services {
         let own = probes(service).filter(|(namespace, _)| *namespace == window.namespace);
@@ -277,7 +250,9 @@ fn planned_work(
             services.push(service.name.clone());
         }
     }
+    let started_us = if window.start_us <= state.now() { window.start_us } else { 0 };
     let work = PlannedWork {
+        updated_at: dates::timestamp(resource.updated_at_us.max(started_us)),
         start: dates::timestamp(window.start_us),
         end: dates::timestamp(window.end_us),
         services,

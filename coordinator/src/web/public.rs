@@ -142,10 +142,11 @@ impl Public {
         self.age.send_replace((began.elapsed() * REST_FACTOR).clamp(AGE_MIN, AGE_MAX));
         // Use a relative address, which also works if a proxy serves the page below a path prefix.
         let style = ASSETS[0].trim_start_matches('/');
-        let page = status_page(&status, &zone.into(), style);
+        let zone = probity_pages::Zone::from(zone);
+        let page = status_page(&status, &zone, style);
         let texts = [
             ("/", "text/html; charset=utf-8", page),
-            ("/feed.atom", "application/atom+xml", status_feed(&status)),
+            ("/feed.atom", "application/atom+xml", status_feed(&status, &zone)),
             ("/status.json", "application/json", serde_json::to_string(&status).ok()?),
         ];
         let mut all =

@@ -174,7 +174,7 @@ impl Reader {
         }
         let editor = status_page::editor(&self.shared.node, config, episode.clone()).await?;
         Ok(editor.map(|editor| Link {
-            name: "Tell users".to_owned(),
+            name: "Publish an update".to_owned(),
             url: format!("/incidents/{}/{}/news", editor.namespace, editor.incident),
         }))
     }

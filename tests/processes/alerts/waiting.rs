@@ -64,6 +64,6 @@ fn status_page_shows_a_service_that_is_up_but_pages() {
     cluster.client.apply(dir.path(), &document("Probe", "name: search", &spec));
 
     wait_for("the status page", || {
-        answers_text(port, "/").filter(|page| page.contains("Search is only partly working."))
+        answers_text(port, "/").filter(|page| page.contains("Search is degraded."))
     });
 }

@@ -110,10 +110,10 @@ fn regional_outage_names_its_zones_everywhere() {
     fleet.await_output("status", "default/shop is down from fra, sin");
     fleet.await_output("zones", "1 of 1 check fails in fra and sin.");
     await_page(fleet.cluster.http(0).port(), "/zones", "never worked");
-    await_page(fleet.public_port, "/", "Not working in Asia and Europe<");
+    await_page(fleet.public_port, "/", "Down in Asia and Europe<");
 
     fleet.fail("office");
-    await_page(fleet.public_port, "/", "Not working in some regions");
+    await_page(fleet.public_port, "/", "Down in some regions");
 }
 
 #[test]

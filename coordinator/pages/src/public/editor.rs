@@ -37,7 +37,7 @@ pub fn news_editor(site: &Site, editor: &NewsEditor) -> String {
         a href={ "/incidents/" (editor.namespace) "/" (editor.incident) } { "Back to the incident" }
     };
     let (headline, more) = match (editor.is_resolved, editor.news.is_empty()) {
-        (true, _) => (format!("{service} is working again."), String::new()),
+        (true, _) => (format!("{service} is operational again."), String::new()),
         (false, true) => {
             ("We are looking into it.".to_owned(), format!("There is a problem with {service}."))
         }

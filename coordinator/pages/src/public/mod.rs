@@ -6,6 +6,8 @@
 mod badges;
 mod desks;
 mod editor;
+mod feed;
+mod incidents;
 mod model;
 mod news_text;
 mod page;
@@ -13,5 +15,6 @@ mod page;
 pub use badges::badges;
 pub use desks::{NewsDesk, NewsSubject, news_desks};
 pub use editor::{NewsEditor, news_editor};
-pub use model::{Day, News, PlannedWork, PublicStatus, Service, ServiceState};
-pub use page::{status_feed, status_page};
+pub use feed::status_feed;
+pub use model::{Day, News, PlannedWork, PublicStatus, Service, ServiceOutage, ServiceState};
+pub use page::status_page;

@@ -54,11 +54,11 @@ pub enum ServiceState {
 impl ServiceState {
     pub(super) fn words(self) -> &'static str {
         match self {
-            ServiceState::Working => "Working",
-            ServiceState::Maintenance => "Planned work",
-            ServiceState::Unknown => "Not known",
-            ServiceState::Partly => "Partly working",
-            ServiceState::Down => "Not working",
+            ServiceState::Working => "Operational",
+            ServiceState::Maintenance => "Under maintenance",
+            ServiceState::Unknown => "No data",
+            ServiceState::Partly => "Degraded",
+            ServiceState::Down => "Down",
         }
     }
 }
@@ -87,11 +87,32 @@ pub struct Service {
     /// not show it, or if there were no runs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub uptime: Option<f64>,
-    /// When the service's present trouble began, if it has any.
-    #[serde(skip)]
-    pub troubled_since: Option<Timestamp>,
-    /// The service's outages on each recent day, oldest day first.
+    /// The latest outages, newest first.
+    pub outages: Vec<ServiceOutage>,
+    /// The service's downtime on each recent day, oldest day first.
     pub days: Vec<Day>,
+}
+
+/// An outage of a service. It names no probe, target or zone.
+#[derive(Debug, Clone, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ServiceOutage {
+    /// The first bad run.
+    pub start: Timestamp,
+    /// The next good run, or else the end of the results.
+    pub end: Timestamp,
+    /// The length, without times that have no results.
+    pub seconds: u64,
+    /// Whether it still lasts.
+    pub is_ongoing: bool,
+    /// Whether some targets or zones worked.
+    pub is_partial: bool,
+    /// Whether only counts of runs are stored. The outage then lies between the two times.
+    pub is_estimate: bool,
+    /// Whether it began before the days that the page shows. `start` is then their start.
+    pub began_earlier: bool,
+    /// Whether a game day made runs fail.
+    pub had_game_day: bool,
 }
 
 /// The downtime of one service on one day, as the status page shows it.
@@ -137,6 +158,9 @@ pub struct PlannedWork {
     pub start: Timestamp,
     /// When it ends.
     pub end: Timestamp,
+    /// When its resource was last changed, or its start once it is active.
+    #[serde(skip)]
+    pub updated_at: Timestamp,
     /// The names of the services that it concerns.
     pub services: Vec<String>,
 }

@@ -1,10 +1,10 @@
-//! Draws the status page and its Atom feed. Both are the same for every reader, so that a cache
-//! can serve them: they have no script, and use the time zone of the configuration.
+//! Draws the status page. It is the same for every reader, so that a cache can serve it: it has no
+//! script, and uses the time zone of the configuration.
 
 use jiff::Timestamp;
 use maud::{Markup, html};
-use probity_proto::text::printable_lines;
 
+use super::incidents::{Incident, incidents};
 use super::model::{Day, News, PublicStatus, Service, ServiceState};
 use super::news_text::with_links;
 use crate::downtime::Downtime;
@@ -12,8 +12,8 @@ use crate::shell::{Tone, skeleton};
 use crate::times::{Now, Zone, date, moment};
 use crate::words::{names, percent, text};
 
-/// The maximum number of entries in the section "Earlier" of the status page.
-const EARLIER_MAX: usize = 20;
+/// The maximum number of entries in a list of incidents.
+const ENTRIES_MAX: usize = 20;
 
 /// Builds the status page. `style` is the address of the style sheet.
 pub fn status_page(status: &PublicStatus, zone: &Zone, style: &str) -> String {
@@ -22,7 +22,7 @@ pub fn status_page(status: &PublicStatus, zone: &Zone, style: &str) -> String {
     let current: Vec<_> = status.news.iter().filter(|news| news.is_current).collect();
     let head = html! {
         link rel="stylesheet" href=(style);
-        link rel="alternate" type="application/atom+xml" href="feed.atom" title="News";
+        link rel="alternate" type="application/atom+xml" href="feed.atom" title="Status updates";
         meta http-equiv="refresh" content="60";
     };
     let home = if status.home_url.is_empty() { "." } else { &status.home_url };
@@ -55,7 +55,7 @@ pub fn status_page(status: &PublicStatus, zone: &Zone, style: &str) -> String {
             }
             main {
                 @if !current.is_empty() {
-                    section.first aria-label="News" {
+                    section.first aria-label="Status updates" {
                         ol.news {
                             @for news in current {
                                 li {
@@ -67,11 +67,12 @@ pub fn status_page(status: &PublicStatus, zone: &Zone, style: &str) -> String {
                     }
                 }
                 (sections(&status.services))
+                (ongoing_incidents(status, now))
                 (planned(status, now))
-                (earlier(status, now))
+                (past_incidents(status, now))
             }
             footer {
-                span { "Times in " (zone.name()) ". This page renews itself every minute." }
+                span { "Times in " (zone.name()) ". This page refreshes every minute." }
                 a href="feed.atom" { "Feed" }
                 a href="status.json" { "JSON" }
             }
@@ -89,19 +90,17 @@ fn answer(status: &PublicStatus) -> (Tone, String) {
     match worst {
         ServiceState::Down => match services[..] {
             [one] if !one.when_down.is_empty() => (Tone::Alarm, text(&one.when_down)),
-            _ => (Tone::Alarm, format!("{who} {verb} not working at the moment.")),
+            _ => (Tone::Alarm, format!("{who} {verb} down.")),
         },
-        ServiceState::Partly => (Tone::Finding, format!("{who} {verb} only partly working.")),
-        ServiceState::Unknown => {
-            (Tone::Finding, format!("We cannot tell whether {who} {verb} working."))
-        }
-        ServiceState::Maintenance => (Tone::Fine, format!("We are doing planned work on {who}.")),
+        ServiceState::Partly => (Tone::Finding, format!("{who} {verb} degraded.")),
+        ServiceState::Unknown => (Tone::Finding, format!("There is no data for {who}.")),
+        ServiceState::Maintenance => (Tone::Fine, format!("{who} {verb} under maintenance.")),
         ServiceState::Working => match status.news.iter().find(|news| news.is_current) {
             Some(news) if news.until.is_some() => (Tone::Finding, text(&headline(status, news))),
             Some(news) => {
                 (Tone::Finding, format!("There is a problem with {}.", text(&news.service)))
             }
-            None => (Tone::Fine, "Everything is working.".to_owned()),
+            None => (Tone::Fine, "All services are operational.".to_owned()),
         },
     }
 }
@@ -138,7 +137,7 @@ fn entry(headline: &str, more: &str) -> Markup {
 fn past_entry(news: &News, now: Now<'_>) -> Markup {
     html! {
         div {
-            @if news.until.is_none() { "This is over. " }
+            @if news.until.is_none() { "Resolved. " }
             "At " (now.format(news.at, "%R")) " we wrote: "
             q { (text(&news.headline)) @if !news.text.is_empty() { " " (with_links(&news.text)) } }
         }
@@ -152,8 +151,8 @@ fn downtime(day: &Day) -> Option<Downtime> {
 
 fn service(service: &Service) -> Markup {
     let regions = match service.regions.as_slice() {
-        [] => "Not working in some regions".to_owned(),
-        named => format!("Not working in {}", names(named.iter().map(String::as_str))),
+        [] => "Down in some regions".to_owned(),
+        named => format!("Down in {}", names(named.iter().map(String::as_str))),
     };
     let (colour, shape) = match service.state {
         ServiceState::Working => ("", "up"),
@@ -167,8 +166,8 @@ fn service(service: &Service) -> Markup {
     let words = if is_regional { &regions } else { service.state.words() };
     let total = match service.days.iter().filter_map(downtime).reduce(Downtime::plus) {
         None => "no data yet".to_owned(),
-        Some(down) if down.seconds > 0.0 => format!("did not work for {}", down.words()),
-        Some(_) => "no outage".to_owned(),
+        Some(down) if down.seconds > 0.0 => format!("down for {}", down.words()),
+        Some(_) => "no downtime".to_owned(),
     };
     let count = service.days.len();
     html! {
@@ -214,7 +213,7 @@ fn planned(status: &PublicStatus, now: Now<'_>) -> Markup {
     html! {
         @if !status.planned.is_empty() {
             section {
-                h2 { "Planned" }
+                h2 { "Scheduled maintenance" }
                 ol.news {
                     @for work in &status.planned {
                         @let then = Now { at: work.start, ..now };
@@ -222,7 +221,8 @@ fn planned(status: &PublicStatus, now: Now<'_>) -> Markup {
                             (date(work.start, now))
                             b {
                                 (moment(work.start, then)) " to " (moment(work.end, then))
-                                ": work on " (names(work.services.iter().map(String::as_str))) "."
+                                ": maintenance of "
+                                (names(work.services.iter().map(String::as_str))) "."
                             }
                         }
                     }
@@ -232,63 +232,39 @@ fn planned(status: &PublicStatus, now: Now<'_>) -> Markup {
     }
 }
 
-/// Renders the section "Earlier" of the status page, newest entry first. The section lists the
-/// updates that people published about past incidents.
-///
-/// If a service had downtime on a day, its length stands above the updates of that day.
-/// The days of an outage that is not over are left out.
-fn earlier(status: &PublicStatus, now: Now<'_>) -> Markup {
-    let mut all = Vec::new();
-    let is_on = |day: &Day, at: Timestamp| now.local(at).date() == now.local(day.start).date();
-    for service in &status.services {
-        for day in &service.days {
-            let Some(down) = downtime(day).filter(|down| down.seconds > 0.0) else { continue };
-            let goes_on =
-                service.troubled_since.is_some_and(|at| at <= day.start || is_on(day, at));
-            if goes_on {
-                continue;
-            }
-            let headline = format!("{} did not work for {}.", service.name, down.words());
-            let why = if day.had_game_day { "This includes a test that we ran." } else { "" };
-            let told = status.news.iter().filter(|n| n.service == service.name && is_on(day, n.at));
-            all.push((told.map(|news| news.at).max().unwrap_or(day.start), entry(&headline, why)));
-        }
-    }
+fn outage_entry(incident: &Incident<'_>, now: Now<'_>) -> Markup {
+    entry(&incident.headline(), &incident.details(now.zone))
+}
+
+/// Lists the outages that still last.
+fn ongoing_incidents(status: &PublicStatus, now: Now<'_>) -> Markup {
+    let ongoing = incidents(status).filter(|incident| incident.outage.is_ongoing);
+    let all = ongoing.map(|incident| (incident.outage.start, outage_entry(&incident, now)));
+    dated_list("Ongoing incidents", all.collect(), now)
+}
+
+/// Lists the outages that are over, and the updates that are no longer current.
+fn past_incidents(status: &PublicStatus, now: Now<'_>) -> Markup {
+    let past = incidents(status).filter(|incident| !incident.outage.is_ongoing);
+    let outages = past.map(|incident| (incident.outage.end, outage_entry(&incident, now)));
     let over = status.news.iter().filter(|news| !news.is_current);
-    all.extend(over.map(|news| (news.at, past_entry(news, now))));
+    let all = outages.chain(over.map(|news| (news.at, past_entry(news, now))));
+    dated_list("Past incidents", all.collect(), now)
+}
+
+/// A section with the latest entries, newest first.
+fn dated_list(heading: &str, mut all: Vec<(Timestamp, Markup)>, now: Now<'_>) -> Markup {
     all.sort_by_key(|(at, _)| std::cmp::Reverse(*at));
     html! {
         @if !all.is_empty() {
             section {
-                h2 { "Earlier" }
+                h2 { (heading) }
                 ol.news {
-                    @for (at, what) in all.iter().take(EARLIER_MAX) {
+                    @for (at, what) in all.iter().take(ENTRIES_MAX) {
                         li { (date(*at, now)) (what) }
                     }
                 }
             }
         }
     }
-}
-
-/// Builds the Atom feed (RFC 4287) of the news.
-pub fn status_feed(status: &PublicStatus) -> String {
-    let name: String = status.title.bytes().map(|byte| format!("{byte:02x}")).collect();
-    let feed = html! {
-        feed xmlns="http://www.w3.org/2005/Atom" {
-            id { "urn:probity:" (name) }
-            title { (text(&status.title)) " status" }
-            author { name { (text(&status.title)) } }
-            updated { (status.news.first().map_or(status.as_of, |news| news.at)) }
-            @for news in &status.news {
-                entry {
-                    id { "urn:probity:" (name) ":" (news.at.as_microsecond()) }
-                    title { (text(&news.service)) ": " (text(&news.headline)) }
-                    updated { (news.at) }
-                    content { (news.text.lines().map(text).collect::<Vec<_>>().join("\n")) }
-                }
-            }
-        }
-    };
-    printable_lines(&feed.into_string())
 }

@@ -56,10 +56,10 @@ fn failed_scenario_is_a_finding_until_it_passes() {
 fn status_page_begins_with_the_worst_service() {
     use ServiceState::*;
     for (states, expected) in [
-        ([Working, Working], "Everything is working."),
-        ([Working, Unknown], "We cannot tell whether Search is working."),
-        ([Partly, Maintenance], "Shop is only partly working."),
-        ([Down, Down], "Shop and Search are not working at the moment."),
+        ([Working, Working], "All services are operational."),
+        ([Working, Unknown], "There is no data for Search."),
+        ([Partly, Maintenance], "Shop is degraded."),
+        ([Down, Down], "Shop and Search are down."),
     ] {
         let service =
             |(name, state): (&str, _)| Service { name: name.into(), state, ..Service::default() };
@@ -69,36 +69,55 @@ fn status_page_begins_with_the_worst_service() {
     }
 }
 
+fn outage(start_s: i64, seconds: u64) -> ServiceOutage {
+    let at = |second| jiff::Timestamp::from_second(second).expect("a time");
+    let end = at(start_s + seconds as i64);
+    ServiceOutage { start: at(start_s), end, seconds, ..ServiceOutage::default() }
+}
+
+fn shop_status(state: ServiceState, outages: Vec<ServiceOutage>) -> PublicStatus {
+    let services = vec![Service { name: "Shop".into(), state, outages, ..Service::default() }];
+    PublicStatus { services, ..PublicStatus::default() }
+}
+
 #[test]
-fn status_page_lists_only_finished_outages_as_earlier() {
-    let at = |text: &str| format!("2026-12-{text}:00Z").parse().expect("a time");
-    let day =
-        |(start, seconds)| Day { start: at(start), down_seconds: Some(seconds), ..Day::default() };
-    let days = [("21T00:00", 155), ("22T00:00", 600), ("23T00:00", 120)].map(day).to_vec();
-    for state in [ServiceState::Down, ServiceState::Partly, ServiceState::Unknown] {
-        let (name, troubled_since, days) = ("Shop".into(), Some(at("22T23:50")), days.clone());
-        let services = vec![Service { name, state, troubled_since, days, ..Service::default() }];
-        let status = PublicStatus { as_of: at("23T00:02"), services, ..PublicStatus::default() };
+fn status_page_and_feed_list_only_finished_outages_as_past() {
+    use ServiceState::*;
+    for (state, shows_ongoing) in [(Down, true), (Partly, true), (Unknown, false)] {
+        let ongoing = ServiceOutage { is_ongoing: true, ..outage(600, 720) };
+        let status = shop_status(state, vec![ongoing, outage(60, 155)]);
+        let zone = Zone::default();
 
-        let page = status_page(&status, &Zone::default(), "a.css").replace('\u{a0}', " ");
+        for page in [status_page(&status, &zone, "a.css"), status_feed(&status, &zone)] {
+            let page = page.replace('\u{a0}', " ");
+            assert_eq!(page.matches("Shop was down for").count(), 1, "{page}");
+            assert!(page.contains("Shop was down for 2 min 35 s."), "{page}");
+            assert!(page.contains("From 1 Jan 00:01:00 to 00:03:35 UTC."), "{page}");
+            assert_eq!(page.contains("Since 1 Jan 00:10:00 UTC."), shows_ongoing, "{page}");
+            assert!(!page.contains("uptime"), "{page}");
+        }
+    }
+}
 
-        assert_eq!(page.matches("Shop did not work for").count(), 1, "{page}");
-        assert!(page.contains("Shop did not work for 2 min 35 s."), "{page}");
-        assert!(!page.contains("uptime"), "{page}");
+#[test]
+fn outage_keeps_its_id_in_the_feed_when_it_ends() {
+    for one in [ServiceOutage { is_ongoing: true, ..outage(60, 10) }, outage(60, 155)] {
+        let feed = status_feed(&shop_status(ServiceState::Down, vec![one]), &Zone::default());
+
+        assert!(feed.contains(":outage:53686f70:60000</id>"), "{feed}");
     }
 }
 
 #[test]
 fn past_news_does_not_replace_the_length_of_its_outage() {
-    let days = vec![Day { down_seconds: Some(120), ..Day::default() }];
-    let services = vec![Service { name: "Shop".into(), days, ..Service::default() }];
+    let services = shop_status(ServiceState::Working, vec![outage(0, 120)]).services;
     let news =
         vec![News { service: "Shop".into(), headline: "We look.".into(), ..News::default() }];
     let status = PublicStatus { services, news, ..PublicStatus::default() };
 
     let page = status_page(&status, &Zone::default(), "a.css").replace('\u{a0}', " ");
 
-    let (_, below) = page.split_once("Shop did not work for 2 min.").expect(&page);
+    let (_, below) = page.split_once("Shop was down for 2 min.").expect(&page);
     assert!(below.contains("00:00</time> we wrote: <q>We look.</q>"), "{below}");
 }
 
@@ -136,7 +155,13 @@ fn hostile_text_does_nothing() {
     let status = PublicStatus {
         title: bad(),
         home_url: bad(),
-        services: vec![Service { name: bad(), state, regions: vec![bad()], ..Service::default() }],
+        services: vec![Service {
+            name: bad(),
+            state,
+            regions: vec![bad()],
+            outages: vec![outage(0, 1)],
+            ..Service::default()
+        }],
         news: news.clone(),
         planned: vec![PlannedWork { services: vec![bad()], ..PlannedWork::default() }],
         ..PublicStatus::default()
@@ -149,7 +174,7 @@ fn hostile_text_does_nothing() {
         fleet(&site, &Fleet { words: bad(), probers, members, ..Fleet::default() }),
         probes(&site, &ProbeList { words: bad(), total: 999, rows, ..ProbeList::default() }),
         status_page(&status, &Zone::default(), "a.css"),
-        status_feed(&status),
+        status_feed(&status, &Zone::default()),
         news_editor(&site, &editor),
         login(&site.assets, &form),
     ] {
@@ -162,7 +187,7 @@ fn hostile_text_does_nothing() {
 
 #[test]
 fn badge_is_not_green_without_a_quorum_and_keeps_the_uptime_private() {
-    for (is_live, expected) in [(true, "&lt;a&gt;: Working"), (false, "&lt;a&gt;: Not known")] {
+    for (is_live, expected) in [(true, "&lt;a&gt;: Operational"), (false, "&lt;a&gt;: No data")] {
         let services = vec![Service { name: "<a>".into(), ..Service::default() }];
         let all = badges(&PublicStatus { is_live, services, ..PublicStatus::default() });
         assert_eq!(all.len(), 2, "{all:?}");

@@ -1,0 +1,53 @@
+//! Selects the outages that users see, and describes them. The status page and its feed share both.
+
+use super::model::{PublicStatus, Service, ServiceOutage, ServiceState};
+use crate::downtime::Downtime;
+use crate::times::{Now, Zone};
+
+/// An outage with its service.
+pub(super) struct Incident<'a> {
+    pub(super) service: &'a Service,
+    pub(super) outage: &'a ServiceOutage,
+}
+
+/// The outages of all services. One that lasts appears once the status of its service confirms it,
+/// or else when it is over.
+pub(super) fn incidents(status: &PublicStatus) -> impl Iterator<Item = Incident<'_>> {
+    status.services.iter().flat_map(|service| {
+        let is_failing = matches!(service.state, ServiceState::Partly | ServiceState::Down);
+        let shown = service.outages.iter().filter(move |outage| is_failing || !outage.is_ongoing);
+        shown.map(move |outage| Incident { service, outage })
+    })
+}
+
+impl Incident<'_> {
+    /// For example `Shop was down for 2 min 35 s.`
+    pub(super) fn headline(&self) -> String {
+        let ServiceOutage { seconds, is_estimate, is_partial, is_ongoing, .. } = *self.outage;
+        let name = &self.service.name;
+        let state = if is_partial { "degraded" } else { "down" };
+        if is_ongoing {
+            return format!("{name} is {state}.");
+        }
+        let length = Downtime { seconds: seconds as f64, is_estimate, ..Downtime::default() };
+        format!("{name} was {state} for {}.", length.words())
+    }
+
+    /// The start and the end. The text does not depend on the day on which it is read.
+    pub(super) fn details(&self, zone: &Zone) -> String {
+        let outage = self.outage;
+        let then = Now { at: outage.start, zone };
+        let is_one_day = then.local(outage.start).date() == then.local(outage.end).date();
+        let start = then.format(outage.start, "%-d %b %T");
+        let end = then.format(outage.end, if is_one_day { "%T %Z" } else { "%-d %b %T %Z" });
+        let before = if outage.began_earlier { "before " } else { "" };
+        let test = if outage.had_game_day { " This includes a test that we ran." } else { "" };
+        if outage.is_ongoing {
+            format!("Since {before}{start} {}.{test}", then.format(outage.start, "%Z"))
+        } else if outage.is_estimate {
+            format!("Between {start} and {end}.{test}")
+        } else {
+            format!("From {before}{start} to {end}.{test}")
+        }
+    }
+}
