@@ -13,6 +13,7 @@ mod alerting;
 mod attention;
 mod charts;
 mod controls;
+pub mod demo;
 mod digest;
 mod downtime;
 pub mod exploration_words;

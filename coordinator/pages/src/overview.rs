@@ -25,6 +25,7 @@ pub fn overview(site: &Site, view: &Overview) -> String {
     remarks.extend(unnotified_probes.iter().chain(differing_files).map(String::as_str));
     let is_few = view.total <= FEW_PROBES && !view.trends.is_empty();
     let main = html! {
+        (crate::demo::game_day_panel(site, &view.game_days))
         (last_hours(now, view))
         (needs_you(site, &found))
         (not_paging(site, view, &found))

@@ -30,6 +30,8 @@ pub struct Site {
     pub is_one_host: bool,
     /// Whether this coordinator serves a public status page.
     pub has_status_page: bool,
+    /// Whether this is `up --demo`.
+    pub is_demo: bool,
 }
 
 impl Site {

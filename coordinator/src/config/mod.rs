@@ -43,6 +43,8 @@ pub struct CoordinatorConfig {
     pub cluster: String,
     /// The name of this member.
     pub name: String,
+    /// Whether `up --demo` runs this coordinator. No file can set it.
+    pub is_demo: bool,
     /// The directory for the log and the state.
     pub data_dir: PathBuf,
     /// The address of the web page, the read API and the metrics.
@@ -343,6 +345,7 @@ impl CoordinatorConfig {
             name: required(file.name, "name", path)?,
             backup_keys: file.backups.iter().flat_map(|b| b.checked_keys(&mut problems)).collect(),
             up_contents: None,
+            is_demo: false,
             backups: file.backups.and_then(|backups| backups.checked(&data_dir, &mut problems)),
             data_dir,
             http: required(file.listen.http, "listen.http", path)?.0,

@@ -54,9 +54,13 @@ pub(super) fn all() -> impl Iterator<Item = Post> {
     own.into_iter().chain(alerting_changes::all()).chain(probe_changes::all())
 }
 
-pub(super) fn router() -> Router<Shared> {
+/// `additional` is a route that only this coordinator has.
+pub(super) fn router(additional: Option<Post>) -> Router<Shared> {
     let add = |router: Router<Shared>, change: Post| router.route(change.path, change.handler);
-    all().fold(Router::new(), add).layer(RequestBodyLimitLayer::new(BODY_BYTES_MAX))
+    all()
+        .chain(additional)
+        .fold(Router::new(), add)
+        .layer(RequestBodyLimitLayer::new(BODY_BYTES_MAX))
 }
 
 /// Refuses a change if the browser says that a page of another origin has caused it.

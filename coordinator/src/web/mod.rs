@@ -21,6 +21,7 @@ mod assets;
 mod change_route;
 mod changes;
 mod cookies;
+mod demo;
 mod errors;
 mod forms;
 mod game_day_start;
@@ -85,6 +86,10 @@ static WRITABLE: LazyLock<Vec<&str>> = LazyLock::new(|| {
     changes.chain([login::LOGIN, login::LOGOUT]).collect()
 });
 
+/// The same in the demo.
+static DEMO_WRITABLE: LazyLock<Vec<&str>> =
+    LazyLock::new(|| WRITABLE.iter().copied().chain([probity_pages::demo::START_PATH]).collect());
+
 /// Builds the router. `names` are additional host names of this server.
 pub(crate) fn router(
     operator: OperatorService,
@@ -100,6 +105,8 @@ pub(crate) fn router(
     let webhooks = Webhooks::new(node.clone(), endpoints, operator.forward.clone());
     let reports = push::router(node.clone(), operator.forward.clone(), tokens);
     let sub_path = SubPath::of(&operator.config.links.external_url);
+    let demo = if operator.config.is_demo { Some(demo::start_route()) } else { None };
+    let writable = if demo.is_some() { DEMO_WRITABLE.as_slice() } else { WRITABLE.as_slice() };
     let shared = Shared {
         sub_path: sub_path.clone(),
         node,
@@ -138,11 +145,11 @@ pub(crate) fn router(
         // A large apply or a trial can take longer, so these routes have their own time limits.
         .merge(resources::router())
         .merge(recordings::router())
-        .merge(changes::router().layer(middleware::from_fn(changes::refuse_foreign)))
+        .merge(changes::router(demo).layer(middleware::from_fn(changes::refuse_foreign)))
         .layer(middleware::from_fn_with_state(shared.gate.clone(), observe))
         .with_state(shared);
     let guard =
-        Guard::new(names, true).with_writable(&WRITABLE).except(&[webhooks::PATH, push::PATH]);
+        Guard::new(names, true).with_writable(writable).except(&[webhooks::PATH, push::PATH]);
     sub_path.serve(guard.except_if(resources::handles).with_public(is_public).protect(routes))
 }
 

@@ -78,7 +78,9 @@ impl Reader {
     pub(super) async fn begin(shared: Shared, viewer: Viewer) -> Result<Reader, Response> {
         let Viewer { scope, may, zone, since, keeps_history } = viewer;
         let has_status_page = shared.operator.config.status_page.is_some();
-        let site = Site { assets: ASSETS.clone(), zone, may, has_status_page, ..Site::default() };
+        let is_demo = shared.operator.config.is_demo;
+        let site =
+            Site { assets: ASSETS.clone(), zone, may, has_status_page, is_demo, ..Site::default() };
         let mut reader = Reader { shared, scope, site, since, keeps_history };
         let read = async {
             let is_live = is_live(&reader.shared.node).await;

@@ -76,5 +76,6 @@ pub(super) fn complete_config(
     // All parts run in one process, so their internal spans share one service name.
     coordinator.otel = server::otel("probity-coordinator", &coordinator.name)?;
     coordinator.flush = if args.demo { DEMO_FLUSH_INTERVAL } else { FLUSH_INTERVAL };
+    coordinator.is_demo = args.demo;
     Ok(config)
 }

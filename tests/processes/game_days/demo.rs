@@ -1,13 +1,15 @@
 //! Uses `up --demo` like a new user: the first screen, a game day, Ctrl-C, and a restart that keeps
 //! all data.
 
+use std::io::{Read, Write};
+use std::net::TcpStream;
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use nix::sys::signal::Signal;
 
 use crate::harness;
-use crate::harness::{Client, Server, assert_account, wait_for};
+use crate::harness::{Client, Cluster, Server, answers_text, assert_account, wait_for};
 
 /// Like `shop-outage` of the demo, but faster.
 const QUICK: &str = r#"
@@ -253,4 +255,67 @@ fn exploring_the_demo_finds_that_the_shop_needs_its_stock() {
         assert!(said.out.contains(words), "{words:?} is not in {said:?}");
     }
     assert!(!client.run(&["get", "scenarios"]).out.contains("explore"));
+}
+
+const BUTTON_PATH: &str = "/api/v1/demo-starts";
+const JSON: &str = "Content-Type: application/json";
+
+fn web_port(server: &Server) -> u16 {
+    let line = server.wait_for_line("web   http://127.0.0.1:");
+    let (_, rest) = line.split_once("http://127.0.0.1:").expect("an address");
+    rest.split_whitespace().next().and_then(|port| port.parse().ok()).expect("a port")
+}
+
+/// Returns the status code of the response.
+fn post(port: u16, path: &str, headers: &str, body: &str) -> u16 {
+    let mut stream = TcpStream::connect(("127.0.0.1", port)).expect("a connection");
+    let request = format!(
+        "POST {path} HTTP/1.1\r\nHost: 127.0.0.1:{port}\r\n{headers}\r\n\
+         Content-Length: {}\r\n\r\n{body}",
+        body.len()
+    );
+    stream.write_all(request.as_bytes()).expect("a request");
+    let mut start = [0; "HTTP/1.1 200".len()];
+    stream.read_exact(&mut start).expect("a response");
+    String::from_utf8_lossy(&start[9..]).parse().expect("a status code")
+}
+
+#[test]
+fn button_starts_the_game_day_only_from_the_page_of_the_demo() {
+    let _ports = take_shop_ports();
+    let dir = tempfile::tempdir().expect("a directory");
+    let (server, client) = up(dir.path());
+    let port = web_port(&server);
+    let overview = || answers_text(port, "/").expect("the overview");
+    assert!(overview().contains(BUTTON_PATH), "{}", overview());
+
+    let foreign = format!("{JSON}\r\nSec-Fetch-Site: cross-site");
+    for (headers, body, expected) in [
+        ("Content-Type: text/plain", "{}", 415),
+        (foreign.as_str(), "{}", 403),
+        (JSON, r#"{"scenario": "shop-cut"}"#, 400),
+    ] {
+        assert_eq!(post(port, BUTTON_PATH, headers, body), expected, "{headers} {body}");
+    }
+    let days = client.json(&["get", "gamedays"]).expect("a list");
+    assert!(days["items"][0].is_null(), "{days}");
+
+    assert_eq!(post(port, BUTTON_PATH, JSON, "{}"), 201);
+
+    let has_link = |page: &String| page.contains("/gamedays/default/shop-outage-1");
+    let page = wait_for("the running game day", || answers_text(port, "/").filter(has_link));
+    assert!(!page.contains(BUTTON_PATH), "{page}");
+}
+
+#[test]
+fn button_and_its_route_do_not_exist_outside_the_demo() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let cluster = Cluster::start(dir.path(), 1);
+    let port = cluster.http(0).port();
+
+    for path in [BUTTON_PATH, "/api/v1/no-such-route"] {
+        assert_eq!(post(port, path, JSON, "{}"), 405, "{path}");
+    }
+    let page = answers_text(port, "/").expect("the overview");
+    assert!(!page.contains(BUTTON_PATH), "{page}");
 }

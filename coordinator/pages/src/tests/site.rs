@@ -208,3 +208,12 @@ fn news_without_an_incident_claims_no_problem() {
     assert_eq!(sentence(&page), "We have moved.");
     assert!(!page.contains("working on it"), "{page}");
 }
+
+#[test]
+fn demo_offers_its_button_only_to_a_viewer_who_may_start_faults() {
+    for (may, expected) in [(site().may, true), (Permissions::default(), false)] {
+        let page = overview(&Site { is_demo: true, may, ..site() }, &Overview::default());
+
+        assert_eq!(page.contains(demo::START_PATH), expected, "{page}");
+    }
+}
