@@ -22,6 +22,7 @@ spec:
   timeout: 900ms
   target: 127.0.0.1:18081
   tcp: {}
+  alerts: [{downFor: 1m}]
 ---
 apiVersion: probity/v1
 kind: Probe
@@ -31,6 +32,7 @@ spec:
   timeout: 900ms
   target: 127.0.0.1:18053
   dns: {name: shop, type: A}
+  alerts: [{downFor: 1m}]
 ---
 apiVersion: probity/v1
 kind: Probe
@@ -40,6 +42,7 @@ spec:
   timeout: 900ms
   target: 127.0.0.1
   icmp: {}
+  alerts: [{downFor: 1m}]
 ---
 apiVersion: openslo/v1
 kind: SLO

@@ -75,11 +75,14 @@ pub(crate) struct Demo {
     dns: SocketAddr,
     pager: SocketAddr,
     suppliers: Suppliers,
+    /// Without the permission, a ping probe would have no data and degrade the cluster.
+    can_ping: bool,
 }
 
 impl Demo {
     pub(crate) fn new(ports: &mut Ports) -> Result<Demo, Fail> {
         Ok(Demo {
+            can_ping: probity_prober::can_ping(),
             proxy: ports.free("shop (through the fault proxy)", 18_080)?,
             http: ports.free("shop's HTTP service", 18_070)?,
             tcp: ports.free("shop's TCP service", 18_081)?,
@@ -108,7 +111,7 @@ impl Demo {
     }
 
     /// Returns `scenarios/demo.yaml`, with its default ports replaced by the ports that were
-    /// chosen.
+    /// chosen. It has the ping probe only if this host allows pings.
     pub(crate) fn resources(&self, web: SocketAddr) -> SourceFile {
         let addresses = [
             (18_080, self.proxy),
@@ -117,7 +120,10 @@ impl Demo {
             (18_090, self.pager),
             (7_600, web),
         ];
-        let text = addresses.iter().fold(RESOURCES.to_owned(), |text, (port, address)| {
+        let documents = RESOURCES.split_inclusive("\n---\n");
+        let usable: String =
+            documents.filter(|text| self.can_ping || !text.contains("icmp:")).collect();
+        let text = addresses.iter().fold(usable, |text, (port, address)| {
             text.replace(&format!("127.0.0.1:{port}"), &address.to_string())
         });
         SourceFile { name: "scenarios/demo.yaml".to_owned(), text }
@@ -139,6 +145,11 @@ impl Demo {
         tasks.spawn(pager(listener, stop.clone()));
         Ok(())
     }
+}
+
+/// Whether a note of `apply` asks for a test of the demo's receiver, which this process serves.
+pub(super) fn asks_for_pager_test(note: &str) -> bool {
+    note.contains("receiver test demo-pager -n default`")
 }
 
 /// A webhook receiver that prints each notification.
@@ -217,8 +228,15 @@ mod tests {
     fn demo_resources_are_valid_and_use_the_assigned_ports() {
         let at = |port: u16| SocketAddr::from((Ipv4Addr::LOCALHOST, port));
         let suppliers = Suppliers { stock: at(7), reviews: at(8) };
-        let demo =
-            Demo { suppliers, proxy: at(1), http: at(2), tcp: at(3), dns: at(4), pager: at(5) };
+        let demo = Demo {
+            suppliers,
+            proxy: at(1),
+            http: at(2),
+            tcp: at(3),
+            dns: at(4),
+            pager: at(5),
+            can_ping: true,
+        };
         let file = demo.resources(at(6));
         assert!(!file.text.contains(":18") && !file.text.contains(":7600"), "{}", file.text);
         let parsed = probity_resources::parse(
@@ -227,5 +245,9 @@ mod tests {
         );
         assert!(parsed.problems.is_empty(), "{:?}", parsed.problems);
         assert_eq!(parsed.resources.len(), 11);
+
+        let text = Demo { can_ping: false, ..demo }.resources(at(6)).text;
+        assert!(!text.contains("shop-ping"), "{text}");
+        assert_eq!(text.matches("apiVersion").count(), 10);
     }
 }

@@ -17,7 +17,7 @@ use tokio::sync::Notify;
 use super::left_over::AppliedList;
 use super::newer_changes::{NewerChanges, names};
 use super::screen::{CommandHints, ROWS_MAX};
-use super::taken_names;
+use super::{demo, taken_names};
 use crate::args::UpArgs;
 use crate::client::api::{Api, request_id};
 use crate::client::local_up::LocalFiles;
@@ -50,6 +50,7 @@ pub(super) struct Resources {
     /// The hash of the last reading that was applied or refused.
     handled: Option<u64>,
     prunes: bool,
+    is_demo: bool,
     /// Whether a file of the last reading was left out. Its resources must not be pruned.
     is_partial: bool,
     /// A path that had no resource in the last reading, such as a volume that is not mounted.
@@ -91,6 +92,7 @@ impl Resources {
             node: None,
             handled: None,
             prunes: args.prune,
+            is_demo: args.demo,
             is_partial: false,
             empty_path: None,
         })
@@ -175,7 +177,10 @@ impl Resources {
         if let Some(node) = &self.node {
             node.warnings().set(WarningKind::FilesRefused, "", problem.or(held_back.pop()));
         }
-        let reply = sent?;
+        let mut reply = sent?;
+        if self.is_demo {
+            reply.notes.retain(|note| !demo::asks_for_pager_test(note));
+        }
         apply::accepted(&reply)?;
         Ok(reply)
     }

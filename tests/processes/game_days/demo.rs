@@ -65,13 +65,13 @@ fn up(dir: &Path) -> (Server, Client) {
         "shop-http",
         "shop-tcp",
         "shop-dns",
-        "shop-ping",
         "SLO shop-availability: 99% over 1d",
         "a full outage pages after 8.6 s",
         "Ready in",
     ] {
         assert!(screen.contains(words), "{words:?} is not in {screen}");
     }
+    assert_eq!(screen.contains("shop-ping"), probity_prober::can_ping(), "{screen}");
     assert!(!screen.contains("no prober runs it"), "{screen}");
     let printed = screen
         .split("--server ")
@@ -318,4 +318,19 @@ fn button_and_its_route_do_not_exist_outside_the_demo() {
     }
     let page = answers_text(port, "/").expect("the overview");
     assert!(!page.contains(BUTTON_PATH), "{page}");
+}
+
+#[test]
+fn demo_starts_without_warnings() {
+    let _ports = take_shop_ports();
+    let dir = tempfile::tempdir().expect("a directory");
+    let (server, client) = up(dir.path());
+
+    wait_for("a clean status", || client.run(&["status"]).out.find("all well"));
+
+    for text in [server.log(), answers_text(web_port(&server), "/").expect("the overview")] {
+        for warning in ["warning:", "never notified", "will be notified", "To be repaired"] {
+            assert!(!text.contains(warning), "{warning:?} is in {text}");
+        }
+    }
 }
