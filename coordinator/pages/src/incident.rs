@@ -72,6 +72,7 @@ fn for_whom(site: &Site, view: &Incident) -> Markup {
     let title = if site.is_one_host { "Runs" } else { "For whom" };
     let created = view.probe.as_ref().and_then(|probe| probe.metadata.created_at);
     let mut axis = Axis::of(&view.history, start_of_data(&view.history, created), now);
+    axis.add_outages(&view.history);
     axis.add_events(&view.around.events, now);
     let zones = html! {
         @for zone in &view.history.zones {

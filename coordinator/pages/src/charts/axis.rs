@@ -18,6 +18,10 @@ const TICKS_S: [i64; 14] =
 const TICKS_MAX: f64 = 9.0;
 /// Maximum number of events on an axis. The newest ones are drawn.
 const EVENTS_MAX: usize = 60;
+/// Maximum number of bands of outages. This many of the least width fill the axis.
+const OUTAGES_MAX: usize = 400;
+/// The least width of a band, as a share of the axis.
+const BAND_MIN: f64 = 0.0025;
 /// How many characters of an event's name are shown above the axis.
 const NAME_MAX: usize = 20;
 
@@ -45,6 +49,8 @@ pub(crate) struct Axis {
     pub(crate) shown: Shown,
     behind: Vec<Markup>,
     words: Vec<Label>,
+    /// The start and the end of each band of outages.
+    outages: Vec<(f64, f64)>,
 }
 
 impl Axis {
@@ -70,7 +76,7 @@ impl Axis {
     }
 
     pub(crate) fn add_band(&mut self, from: f64, to: f64, class: &str) {
-        let width = (self.x(to) - self.x(from)).max(0.0025);
+        let width = (self.x(to) - self.x(from)).max(BAND_MIN);
         let x = self.x(from).min(1.0 - width);
         self.behind.push(html! { rect.band.(class) x=(pc(x)) width=(pc(width)) height="100%" {} });
     }
@@ -84,6 +90,30 @@ impl Axis {
         self.words.push(Label { at: self.x(at), text, is_centred: false });
     }
 
+    /// Adds a band for each outage, from its start to its end. Call it before `add_events`.
+    /// Outages that look the same on this axis share a band.
+    pub(crate) fn add_outages(&mut self, history: &History) {
+        let near = (self.to - self.from) * BAND_MIN;
+        // An estimate has no exact times.
+        for outage in history.outages.iter().rev().filter(|outage| !outage.is_estimate) {
+            let [from, to] = [outage.start, outage.end].map(seconds);
+            let is_alike =
+                |band: &(f64, f64)| (band.0 - from).abs().max((band.1 - to).abs()) < near;
+            if from > self.to || to < self.from || self.outages.iter().any(is_alike) {
+                continue;
+            }
+            self.outages.push((from, to));
+            self.add_band(from, to, "outage");
+            if self.outages.len() == OUTAGES_MAX {
+                break;
+            }
+        }
+    }
+
+    fn has_outage(&self, from: f64, to: f64) -> bool {
+        self.outages.iter().any(|band| band.0 <= to && from <= band.1)
+    }
+
     /// Adds the events that lie on the axis: a mark for each change, and a band for each incident,
     /// game day and maintenance.
     pub(crate) fn add_events(&mut self, events: &[Event], now: Now<'_>) {
@@ -92,6 +122,7 @@ impl Axis {
         let visible = timed.filter(|(_, from, to)| *from <= last && *to >= first);
         for (event, from, to) in visible.take(EVENTS_MAX) {
             match event.kind {
+                EventKind::Incident if self.has_outage(from, to) => {}
                 EventKind::Incident => self.add_band(from, to, "incident"),
                 EventKind::Warning => {}
                 EventKind::GameDay => {
@@ -186,6 +217,21 @@ mod tests {
         let axis = Axis::of(&history, at(450), Now { at: at(1_050), zone: &Zone::default() });
 
         assert_eq!((axis.from, axis.to, axis.shown), (450.0, 1_050.0, Shown(0.375, 0.875)));
+    }
+
+    #[test]
+    fn outage_is_one_band_with_its_own_times() {
+        let at = |second| Timestamp::from_second(second).expect("a time");
+        let outage = probity_api::DownPeriod { start: at(240), end: at(270), ..Default::default() };
+        let incident = Event { from: at(240), ..Event::default() };
+        let mut axis = Axis::new(0.0, 300.0);
+
+        axis.add_outages(&History { outages: vec![outage; 2], ..History::default() });
+        axis.add_events(&[incident], Now { at: at(300), zone: &Zone::default() });
+
+        assert_eq!(axis.behind.len(), 1);
+        let band = &axis.behind[0].0;
+        assert!(band.contains(r#"outage" x="80.00%" width="10.00%""#), "{band}");
     }
 
     #[test]

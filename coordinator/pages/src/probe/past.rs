@@ -82,6 +82,7 @@ pub(super) fn chart(
 ) -> Markup {
     let mut axis = Axis::of(history, began, now);
     let shown = axis.shown;
+    axis.add_outages(history);
     axis.add_events(events, now);
     let timed = history.zones.iter().filter_map(|zone| Some((median(&zone.p50_seconds)?, zone)));
     // A zone that ran the probe only for a short time would leave most of the chart empty.
