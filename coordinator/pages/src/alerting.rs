@@ -13,9 +13,10 @@ use crate::shell::{Head, Section, Site, Tone, document};
 use crate::times::{ago, moment};
 use crate::words::{count, names, optional, text};
 
-const MAINTENANCES: Columns = Columns("of-holds", &["Covers", "When", "Why", "Action"]);
-const SILENCES: Columns = Columns("of-holds", &["Alerts with", "When", "Why", "Action"]);
-const RECEIVERS: Columns = Columns("of-holds", &["Receiver", "Last message", "Answer", "Action"]);
+const MAINTENANCES: Columns = Columns("of-holds", &["Scope", "Time", "Reason", "Action"]);
+const SILENCES: Columns = Columns("of-holds", &["Matchers", "Time", "Reason", "Action"]);
+const RECEIVERS: Columns =
+    Columns("of-holds", &["Receiver", "Latest notification", "Status", "Action"]);
 
 /// What the page shows.
 #[derive(Debug, Clone, Default)]
@@ -49,7 +50,7 @@ pub fn alerting(site: &Site, view: &Alerting) -> String {
     let main = html! {
         (result_area("result"))
         (filter("this page", &view.words, maintenances.len() + silences.len() + receivers.len()))
-        (MAINTENANCES.section("Maintenance and pauses", &maintenances, |m| maintenance(site, m)))
+        (MAINTENANCES.section("Maintenance windows and pauses", &maintenances, |m| maintenance(site, m)))
         (SILENCES.section("Silences", &silences, |one| silence(site, one)))
         (RECEIVERS.section("Receivers", &receivers, |(of, one)| receiver(site, view, of, one)))
     };
@@ -60,11 +61,15 @@ fn head(site: &Site, view: &Alerting) -> Head {
     let running =
         view.maintenances.items.iter().filter(|m| m.status.phase == MaintenancePhase::Running);
     let holds = match (running.count() as u64, view.silences.items.len() as u64) {
-        (0, 0) => "No maintenance or silence is in force.".to_owned(),
-        (work, 0) => format!("In force: {}.", count(work, "maintenance")),
-        (0, silences) => format!("In force: {}.", count(silences, "silence")),
+        (0, 0) => "No maintenance window or silence is active.".to_owned(),
+        (work, 0) => format!("Active: {}.", count(work, "maintenance window")),
+        (0, silences) => format!("Active: {}.", count(silences, "silence")),
         (work, silences) => {
-            format!("In force: {} and {}.", count(work, "maintenance"), count(silences, "silence"))
+            format!(
+                "Active: {} and {}.",
+                count(work, "maintenance window"),
+                count(silences, "silence")
+            )
         }
     };
     let failing = view.receivers.iter().filter(|(_, receiver)| receiver.last_error.is_some());
@@ -74,7 +79,7 @@ fn head(site: &Site, view: &Alerting) -> Head {
     } else if failing.is_empty() {
         (Tone::Fine, holds, String::new())
     } else {
-        (Tone::Finding, format!("Messages to {} fail.", names(failing)), holds)
+        (Tone::Finding, format!("Notifications to {} fail.", names(failing)), holds)
     };
     let mut head = Head::new(Section::Alerting, tone, "alerting", sentence);
     head.more = html! { (more) };
@@ -82,7 +87,7 @@ fn head(site: &Site, view: &Alerting) -> Head {
         head.actions = html! {
             p.act {
                 a.btn href="/alerting/receiver" { "Add a receiver" }
-                a.btn href="/alerting/maintenance" { "Start or plan a maintenance" }
+                a.btn href="/alerting/maintenance" { "Schedule maintenance" }
             }
         };
     }
@@ -137,7 +142,7 @@ fn maintenance(site: &Site, one: &Object<Maintenance>) -> Markup {
             @if is_running {
                 (button_cell(site, "/api/v1/maintenance-ends", namespace, name, end))
             } @else if one.metadata.from_browser && site.may.edit.contains(namespace) {
-                @let ask = format!("Delete the planned maintenance {name}?");
+                @let ask = format!("Delete the maintenance window {name}?");
                 td.top { div.buttons {
                     (removal_button("/api/v1/maintenance-cancellations", namespace, name, &ask))
                 } }
@@ -163,7 +168,7 @@ fn receiver(site: &Site, view: &Alerting, of: &Metadata, receiver: &ReceiverReac
     let is_lost = view.lost.contains(&[namespace.clone(), name.clone()]);
     let (state, answer) = match (&receiver.last_error, receiver.last_attempt_at) {
         (Some(error), _) => (Mark::Down, error.as_str()),
-        (None, Some(_)) => (Mark::Up, "accepted"),
+        (None, Some(_)) => (Mark::Up, "delivered"),
         (None, None) => (Mark::Unknown, "not tested"),
     };
     html! {

@@ -9,20 +9,20 @@ use crate::marks::{Mark, mark};
 use crate::outages::lasted;
 use crate::surroundings::{Event, EventKind, Surroundings};
 use crate::times::{Now, moment};
-use crate::words::{between, capitalized, text};
+use crate::words::{between, text};
 
 /// How many failures the page of a probe lists.
 const SHOWN: usize = 20;
 
 pub(crate) fn link(event: &Event) -> Markup {
-    let name = capitalized(&text(&event.name));
+    let name = text(&event.name);
     html! { @if event.path.is_empty() { (name) } @else { a href=(event.path) data-row { (name) } } }
 }
 
 /// Renders the column headers for a table of incidents and game days. [`cells`] renders the
 /// matching cells.
 pub(crate) fn headers() -> Markup {
-    html! { th { "Began" } th { "Lasted" } th { "Alert" } th { "Acknowledged" } }
+    html! { th { "Start" } th { "Duration" } th { "Alert" } th { "Acknowledged" } }
 }
 
 pub(crate) fn cells(event: &Event, now: Now<'_>) -> Markup {
@@ -32,8 +32,8 @@ pub(crate) fn cells(event: &Event, now: Now<'_>) -> Markup {
         }
     };
     html! {
-        td.nw data-l="Began" { (moment(event.from, now)) }
-        td.nw data-l="Lasted" {
+        td.nw data-l="Start" { (moment(event.from, now)) }
+        td.nw data-l="Duration" {
             @match (&event.outage, event.to) {
                 (Some(outage), _) => (lasted(outage, now)),
                 (None, Some(to)) => (between(event.from, to)),
@@ -63,7 +63,7 @@ pub(crate) fn failures(around: &Surroundings, now: Now<'_>) -> Markup {
             h2 { "Incidents" }
             @if listed().next().is_none() { p.dim { "None." } } @else {
                 table.t {
-                    thead { tr { th { "What" } (headers()) } }
+                    thead { tr { th { "Incident" } (headers()) } }
                     tbody {
                         @for event in listed().take(SHOWN) {
                             tr { td { (mark(state(event))) (link(event)) } (cells(event, now)) }

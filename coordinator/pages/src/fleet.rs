@@ -20,9 +20,9 @@ const UNFOLDED_MAX: usize = 20;
 /// the page small. This is also the maximum number of zones on the page.
 const LISTED_MAX: usize = 200;
 const PROBERS: Columns =
-    Columns("of-probers", &["Prober", "Health", "Version", "Checks", "Lag", "May inject"]);
+    Columns("of-probers", &["Prober", "Status", "Version", "Checks", "Lag", "Allowed faults"]);
 const MEMBERS: Columns =
-    Columns("of-probers", &["Coordinator", "Health", "Version", "Role", "Lag", "Address"]);
+    Columns("of-probers", &["Coordinator", "Status", "Version", "Role", "Lag", "Address"]);
 
 /// What the page of the fleet shows.
 #[derive(Debug, Clone, Default)]
@@ -53,7 +53,7 @@ fn faults(prober: &Prober) -> impl Iterator<Item = &str> {
 
 fn problem(member: &Member) -> Option<&str> {
     if member.reachable == Some(false) {
-        return Some("does not answer");
+        return Some("unreachable");
     }
     member.condition.as_deref()
 }
@@ -75,7 +75,7 @@ pub fn fleet(site: &Site, fleet: &Fleet) -> String {
     members.sort_by(|a, b| a.metadata.name.cmp(&b.metadata.name));
     let main = html! {
         (filter("probers", &fleet.words, found.len()))
-        (PROBERS.section("Not healthy", &troubled, row))
+        (PROBERS.section("Unhealthy probers", &troubled, row))
         @if !zones.is_empty() {
             section {
                 h2 { "Probers by zone" }
@@ -92,9 +92,16 @@ pub fn fleet(site: &Site, fleet: &Fleet) -> String {
                 }
             }
         }
-        (MEMBERS.section("Members of the cluster", &members, member_row))
+        (MEMBERS.section("Coordinators", &members, member_row))
         @if fleet.members.items.iter().all(|member| member.status.lag_entries.is_none()) {
             p.note { "Only the page of the leader shows the lag of the members." }
+        }
+        section {
+            h2 { "Run accounting" }
+            dl.facts {
+                div { dt { "Planned runs" } dd { (thousands(site.status.runs.planned)) } }
+                div { dt { "Unexplained runs" } dd { (site.status.runs.unexplained) } }
+            }
         }
     };
     document(site, &head(site, fleet), &main)
@@ -112,9 +119,9 @@ fn head(site: &Site, fleet: &Fleet) -> Head {
         _ if probers.is_empty() => (Tone::Finding, "No prober has joined yet.".to_owned()),
         (None, []) if probers.len() == 1 => (Tone::Fine, "The only prober is healthy.".to_owned()),
         (None, []) => (Tone::Fine, format!("All {all} are healthy.")),
-        (None, [one]) if one.status.alive => (Tone::Finding, format!("Prober {who} is sick.")),
+        (None, [one]) if one.status.alive => (Tone::Finding, format!("Prober {who} is unhealthy.")),
         (None, [_]) => (Tone::Finding, format!("Prober {who} is silent.")),
-        (None, _) => (Tone::Finding, format!("Probers {who} are not healthy.")),
+        (None, _) => (Tone::Finding, format!("Probers {who} are unhealthy.")),
     };
     let (tone, sentence, second) = match blindness(&site.status) {
         Some(blind) => (Tone::Finding, blind, Some(sentence)),
@@ -157,7 +164,7 @@ fn prober_row(prober: &Object<Prober>, fleet: &Fleet, now: Now<'_>) -> Markup {
             Mark::Unknown,
             format!("silent for {}", between(status.since.unwrap_or_default(), now)),
         ),
-        (true, true) => (Mark::Soon, format!("sick: {}", optional(&status.sick_reason))),
+        (true, true) => (Mark::Soon, format!("unhealthy: {}", optional(&status.sick_reason))),
         (true, false) => (Mark::Up, "healthy".to_owned()),
     };
     let mut families: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
@@ -173,13 +180,13 @@ fn prober_row(prober: &Object<Prober>, fleet: &Fleet, now: Now<'_>) -> Markup {
             td data-l="checks" { (thousands(status.checks as u64)) }
             td {
                 @if let Some(at) = fleet.newest_runs.get(&metadata.name) {
-                    "newest run " (ago(now.at.min(*at), now))
+                    "latest run " (ago(now.at.min(*at), now))
                 }
                 @if let Some(rows @ 1..) = status.spooled_rows {
                     " " small { (count(rows, "row")) " unsent" }
                 }
             }
-            td.wide data-l="may inject" {
+            td.wide data-l="allowed faults" {
                 @if families.is_empty() { span.dim { "nothing" } }
                 @for (family, kinds) in &families {
                     div { (text(family)) " " small { (text(&kinds.join(", "))) } }
@@ -196,13 +203,15 @@ fn member_row(member: &Object<Member>) -> Markup {
         None if status.reachable.is_some() || status.role == MemberRole::Leader => {
             (Mark::Up, "healthy")
         }
-        None => (Mark::Unknown, "not known here"),
+        None => (Mark::Unknown, "no data"),
     };
     html! {
         tr {
             td { (mark(state)) (text(&metadata.name)) }
             td.warn-t[state == Mark::Soon] { (text(health)) }
-            td data-l="version" { (text(&status.version)) }
+            td data-l="version" {
+                (text(&status.version)) " " small { "command version " (status.command_version) }
+            }
             td { (text(status.role.as_str())) }
             td { @if let Some(lag) = status.lag_entries { (count(lag, "command")) " behind" } }
             td { (text(&status.address)) }

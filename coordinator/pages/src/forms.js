@@ -54,7 +54,7 @@
       if (answer.status !== 413) return await answer.json();
       return { error: { message: "A form takes 16 KiB. Put a longer definition into a file." } };
     } catch {
-      return { error: { message: "The coordinator is silent. A change may still be stored." } };
+      return { error: { message: "No response from the server. A change may still be stored." } };
     }
   };
 
@@ -146,7 +146,7 @@
     const [proposal, seen] = ["proposal", "seen"].map(id => document.getElementById(id));
     if (!proposal || !seen || proposal.hidden) return;
     proposal.hidden = true;
-    showAnswer(seen, { message: "Look at it again to go on." });
+    showAnswer(seen, { message: "Press Detect again to continue." });
   });
 
   addEventListener("submit", async event => {

@@ -43,7 +43,7 @@ pub fn gameday(site: &Site, day: &Object<GameDay>, all: &List<GameDay>) -> Strin
     if let Some(step) = status.plan.steps.get(status.step as usize).filter(|_| status.at_gate) {
         let (name, namespace) = (text(&metadata.name), text(&metadata.namespace));
         head.more = html! {
-            (head.more) " " b { (optional(&step.gate)) } " Go on: "
+            (head.more) " " b { (optional(&step.gate)) } " Continue: "
             code { "probity gameday continue " (name) " -n " (namespace) }
         };
     }
@@ -59,8 +59,8 @@ pub fn gameday(site: &Site, day: &Object<GameDay>, all: &List<GameDay>) -> Strin
         div.act {
             (end_faults_buttons(&site.may, day))
             a.btn href={ (game_day_path(metadata)) "?report=true" }
-                download={ (metadata.name) ".html" } { "Report as a file" }
-            @if let Some(url) = &status.trace_url { a.btn href=(url) { "Trace" } }
+                download={ (metadata.name) ".html" } { "Download report" }
+            @if let Some(url) = &status.trace_url { a.btn href=(url) { "Open trace" } }
         }
     };
     let link = |Object { metadata, status, .. }: &Object<GameDay>| {
@@ -86,7 +86,7 @@ fn again(day: &Object<GameDay>) -> Markup {
     let (scenario, namespace) = (text(&day.status.plan.scenario), text(&day.metadata.namespace));
     html! {
         section {
-            h2 { "Run it again" small { "with default parameters and a new seed" } }
+            h2 { "Rerun command" small { "with default parameters and a new seed" } }
             pre.command {
                 code { "probity gameday run " (scenario) " -n " (namespace) }
                 button.link.copy { "Copy" }
@@ -170,13 +170,13 @@ fn body(day: &GameDay, trend: &Markup, now: Now<'_>) -> Markup {
         }
         @if day.phase == GameDayPhase::Ended && day.first(Injected).is_some() {
             section {
-                h2 { "What it does not prove" }
+                h2 { "Limitations" }
                 p.prose {
                     @if day.faults.iter().all(is_undone) {
                         "Probity ended the fault, so no person had to find its cause. "
                     }
                     @if seconds_to_page(day).is_some() {
-                        "A receiver accepted the alert; whether it woke a person is not known. "
+                        "The alert was delivered; whether a user saw it is not known. "
                     }
                     @if !day.faults.iter().any(|fault| is_command(&fault.kind)) {
                         "Only " (names(hosts)) " had the fault."
@@ -280,7 +280,7 @@ fn went(day: &GameDay) -> Markup {
     html! {
         @if parts.len() > 1 {
             section.first {
-                h2 { "Where the " (duration(total)) " went" }
+                h2 { "Breakdown of the " (duration(total)) }
                 svg.went height="34" role="img" aria-label="The parts of this time" {
                     @for (i, x, width) in bars {
                         rect class=(format!("t{i}")) x=(format!("{x:.2}%"))

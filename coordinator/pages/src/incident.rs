@@ -64,12 +64,12 @@ pub fn incident(site: &Site, view: &Incident) -> String {
     document(site, &head, &main)
 }
 
-/// Renders the section "For whom", which shows the locations that the incident affects. While the
+/// Renders the section "Zones", which shows the locations that the incident affects. While the
 /// problem lasts, the section shows each prober's newest runs. Then it shows each zone's bad runs
 /// over time. It does not sum them, because a step of the history can include another failure.
 fn for_whom(site: &Site, view: &Incident) -> Markup {
     let now = site.now();
-    let title = if site.is_one_host { "Runs" } else { "For whom" };
+    let title = if site.is_one_host { "Runs" } else { "Zones" };
     let created = view.probe.as_ref().and_then(|probe| probe.metadata.created_at);
     let mut axis = Axis::of(&view.history, start_of_data(&view.history, created), now);
     axis.add_outages(&view.history);
@@ -115,13 +115,13 @@ fn cost(view: &Incident, now: Now<'_>) -> Markup {
     let own = costs.find(|(event, _)| event.incidents.contains(&view.number()));
     html! {
         section.o4 {
-            h2 { "What it costs" }
+            h2 { "Budget impact" }
             p {
                 @if let Some((event, bad)) = own.filter(|_| !slo.status.budget.unknown) {
                     (percent(bad * spending.share_of_count)) " of the budget"
                     @if event.to.is_none() { " so far" } ". "
                 }
-                a href=(slo_path(&slo.metadata)) { (text(&slo.metadata.name)) } ": "
+                a href=(slo_path(&slo.metadata)) { (text(slo.metadata.shown_name())) } ": "
                 (outlook(&slo.status, now)) "."
             }
         }
@@ -168,7 +168,7 @@ fn buttons(site: &Site, view: &Incident) -> Markup {
         }
         @for link in &view.links { a.btn href=(link.url) { (text(&link.name)) } }
         @if let Some(Object { metadata, .. }) = &view.probe {
-            a.btn href=(probe_path(&metadata.namespace, &metadata.name)) { "Probe" }
+            a.btn href=(probe_path(&metadata.namespace, &metadata.name)) { "Open probe" }
         }
     }
 }
@@ -193,7 +193,7 @@ fn why(site: &Site, view: &Incident) -> Markup {
     let is_shown = |kind| IN_THE_HEAD.contains(kind) || bad.is_some() && IN_THE_RUNS.contains(kind);
     html! {
         section.o3 {
-            h2 { "Why" }
+            h2 { "Cause" }
             @if let Some((kind, run)) = bad { (ladder(kind, run)) }
             dl.facts {
                 @if let Some(body) = explanation.and_then(|words| words.body_excerpt.as_ref()) {
@@ -224,7 +224,7 @@ fn why(site: &Site, view: &Incident) -> Markup {
 fn who_knows(handling: &Handling<'_>, form: &Markup, now: Now<'_>) -> Markup {
     html! {
         section.o4 {
-            h2 { "Who knows" }
+            h2 { "Notifications" }
             ul.ev {
                 li { b { (handling.sentence(now)) } }
                 @for (is_accepted, known) in handling.receivers(now) {

@@ -7,8 +7,8 @@ use crate::shell::{Head, Section, Site, Tone, document};
 
 /// Builds the page.
 pub fn new_invitation(site: &Site) -> String {
-    let sentence = "Where does the new prober stand?".to_owned();
-    let mut head = Head::new(Section::Fleet, Tone::Fine, "invite a prober", sentence);
+    let sentence = "New prober".to_owned();
+    let mut head = Head::new(Section::Fleet, Tone::Fine, "new prober", sentence);
     head.is_still = true;
     head.more = html! { "You get one command for its host, which works once." };
     if !site.may.invite {

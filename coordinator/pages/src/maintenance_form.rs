@@ -6,18 +6,18 @@ use crate::fields::{Choices, duration_field, missing_right, namespace_field, res
 use crate::shell::{Head, Section, Site, Tone, document};
 
 const OPTIONS: [(&str, &str); 3] = [
-    ("dependents", "Also cover the probes that depend on it"),
+    ("dependents", "Also mute the probes that depend on it"),
     ("excludeBudget", "Spend no error budget"),
     ("pauseProbing", "Pause the probes"),
 ];
 
 /// Builds the page. `selector` is the first value of its main field.
 pub fn new_maintenance(site: &Site, choices: &Choices, selector: &str) -> String {
-    let sentence = "What are you working on?".to_owned();
-    let mut head = Head::new(Section::Alerting, Tone::Fine, "start a maintenance", sentence);
+    let sentence = "New maintenance window".to_owned();
+    let mut head = Head::new(Section::Alerting, Tone::Fine, "new maintenance window", sentence);
     head.is_still = true;
     head.more = html! {
-        "A maintenance holds back notifications. You hear of whatever still fails at its end."
+        "A maintenance window mutes notifications. Alerts that still fire at its end are sent."
     };
     if site.may.edit.is_empty() {
         return document(site, &head, &missing_right(&site.may));
@@ -33,16 +33,16 @@ pub fn new_maintenance(site: &Site, choices: &Choices, selector: &str) -> String
             datalist #probes { @for name in &choices.probes { option value=(name) {} } }
             (namespace_field(choices))
             label {
-                "From"
+                "Start"
                 input name="start" type="datetime-local" max="9999-12-31T00:00";
                 small { "In your time zone. Empty: now" }
             }
-            (duration_field("For", "30m"))
+            (duration_field("Duration", "30m"))
             label { "Reason" input name="reason"; }
             @for (name, words) in OPTIONS {
                 label.check { input type="checkbox" name=(name); (words) }
             }
-            button.btn.main { "Start or plan it" }
+            button.btn.main { "Schedule" }
         }
         (result_area("refused"))
     };

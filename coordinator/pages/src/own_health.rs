@@ -6,7 +6,7 @@ use probity_api::Status;
 use crate::words::{count, names};
 
 /// The title of a page while checks are blind.
-pub(crate) const BLIND: &str = "Probity is blind";
+pub(crate) const BLIND: &str = "Probity has no data";
 
 /// The headline of a coordinator that cannot confirm its state, in place of "all up".
 pub(crate) const NOT_LIVE: &str =
@@ -24,7 +24,7 @@ pub(crate) fn silent_coordinators(status: &Status) -> Option<String> {
     let silent: Vec<&str> = silent.map(|member| member.name.as_str()).collect();
     match silent.len() {
         0 => None,
-        1 => Some(format!("Coordinator {} does not answer.", names(silent))),
-        _ => Some(format!("Coordinators {} do not answer.", names(silent))),
+        1 => Some(format!("Coordinator {} is unreachable.", names(silent))),
+        _ => Some(format!("Coordinators {} are unreachable.", names(silent))),
     }
 }

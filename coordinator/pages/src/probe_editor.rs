@@ -64,7 +64,7 @@ impl ProbeSource {
 
 /// Builds the page that adds a probe.
 pub fn new_probe(site: &Site, choices: &Choices) -> String {
-    let sentence = "What should Probity watch?".to_owned();
+    let sentence = "New probe".to_owned();
     let mut head = Head::new(Section::Probes, Tone::Fine, "add a probe", sentence);
     head.is_still = true;
     head.more = html! { "Probity looks at it a few times, and proposes a probe." };
@@ -80,7 +80,7 @@ pub fn new_probe(site: &Site, choices: &Choices) -> String {
                 small { "Or for example tcp://db.example.com:5432" }
             }
             (namespace_field(choices))
-            button.btn { "Look at it" }
+            button.btn { "Detect" }
         }
         (result_area("seen"))
         section #proposal .first hidden { (editor_form(&ProbeEditor::default())) }
@@ -95,7 +95,7 @@ pub fn edit_probe(site: &Site, editor: &ProbeEditor) -> String {
         Section::Probes,
         Tone::Fine,
         &format!("edit {name}"),
-        format!("Edit {}.", text(name)),
+        format!("Settings of {}", text(editor.metadata.shown_name())),
     );
     head.is_still = true;
     head.more = html! {
@@ -116,7 +116,7 @@ pub fn edit_probe(site: &Site, editor: &ProbeEditor) -> String {
 pub(crate) fn delete_form(probe: &Metadata, version: i64) -> Markup {
     html! {
         form #delete data-post="/api/v1/probe-deletions" data-result="result" method="post"
-            data-ask={ "Delete " (probe.name) "? You will no longer hear when it fails." } {
+            data-ask={ "Delete " (probe.name) "? Its failures will no longer alert." } {
             (identity(probe, version))
             button.btn { "Delete this probe" }
         }
@@ -146,7 +146,7 @@ fn editor_form(editor: &ProbeEditor) -> Markup {
             p {
                 button #save .btn.main { "Save" } " "
                 button #try .btn data-post="/api/v1/probe-trials" data-only="namespace definition" {
-                    "Try it"
+                    "Test"
                 }
             }
         }
@@ -173,11 +173,11 @@ fn settings(editor: &ProbeEditor) -> Markup {
             @if editor.version == 0 {
                 (field("name", "Name", name, "It cannot change later: the history belongs to it."))
             } @else { (field("target", "Address", target, "")) }
-            (field("interval", "Check every", interval, "Such as 30s or 5m"))
-            (field("checkFrom", "Check from", check_from,
+            (field("interval", "Interval", interval, "Such as 30s or 5m"))
+            (field("checkFrom", "Zones", check_from,
                 "“all” zones, some such as “office, frankfurt”, or “1 prober”. Empty: the default"))
-            (field("text", "The answer must contain", text, "Empty: no text is required"))
-            (field("downFor", "Alert when down for", down_for, "Such as 1m. Empty: no such alert"))
+            (field("text", "Required text", text, "Empty: no text is required"))
+            (field("downFor", "Alert delay", down_for, "Downtime before an alert. Empty: no alert"))
             (field("slo", "SLO", slo, "Good runs in 30 days, such as 99.9%. Empty: none"))
             label.check hidden[any_certificate.is_none()] {
                 input type="checkbox" data-setting="anyCertificate" autocomplete="off"

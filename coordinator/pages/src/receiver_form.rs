@@ -7,8 +7,8 @@ use crate::shell::{Head, Section, Site, Tone, document};
 
 /// Builds the page. `formats` has the name and the title of each service.
 pub fn new_receiver(site: &Site, choices: &Choices, formats: &[(&str, &str)]) -> String {
-    let sentence = "Where should alerts go?".to_owned();
-    let mut head = Head::new(Section::Alerting, Tone::Fine, "add a receiver", sentence);
+    let sentence = "New receiver".to_owned();
+    let mut head = Head::new(Section::Alerting, Tone::Fine, "new receiver", sentence);
     head.is_still = true;
     head.more = html! { "The receiver gets a route for all alerts of its namespace." };
     if site.may.edit.is_empty() {
@@ -26,7 +26,7 @@ pub fn new_receiver(site: &Site, choices: &Choices, formats: &[(&str, &str)]) ->
             label {
                 "Service"
                 select name="format" {
-                    option value="" { "Recognise it by the URL" }
+                    option value="" { "Detect from the URL" }
                     @for (name, title) in formats {
                         option value=(name) { (title.trim_start_matches("the ")) }
                     }
@@ -39,7 +39,7 @@ pub fn new_receiver(site: &Site, choices: &Choices, formats: &[(&str, &str)]) ->
                 small { "Empty: the name of the service" }
             }
             (namespace_field(choices))
-            button.btn.main { "Add and test it" }
+            button.btn.main { "Add and test" }
         }
         (result_area("refused"))
     };

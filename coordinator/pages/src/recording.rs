@@ -12,7 +12,7 @@ use crate::marks::{Mark, mark};
 use crate::shell::{Site, Tone, brand, probe_path, skeleton};
 use crate::words::{duration, text};
 
-const TITLE: &str = "What the browser saw";
+const TITLE: &str = "Browser recording";
 
 fn path(namespace: &str, probe: &str, run: &str) -> String {
     format!("{}/recordings/{run}", probe_path(namespace, probe))
@@ -63,9 +63,9 @@ pub fn recording(
                 }
                 (steps(recording))
                 pre tabindex="0" { (printable_lines(&recording.error)) }
-                (list("Errors in the console", &recording.console_errors))
+                (list("Console errors", &recording.console_errors))
                 (list("Failed requests", &recording.failed_requests))
-                (list("Left out", &recording.omissions))
+                (list("Omissions", &recording.omissions))
                 p.note {
                     (text(&recording.check)) " on " (text(&recording.prober)) ", "
                     (at.strftime("%F %T UTC").to_string()) "."

@@ -74,7 +74,7 @@ fn passed<'a>(run: &'a Run, failed: &'a str) -> impl Iterator<Item = (&'static s
 pub(crate) fn reach(kind: &str, run: &Run) -> Markup {
     let (failed, what) = failure(kind, run);
     html! {
-        ol.reach aria-label="How far a request gets" {
+        ol.reach aria-label="Request phases" {
             @for (step, _) in passed(run, failed) { li { (step) } }
             li.x { (mark(Mark::Down)) (failed) " " (what) }
         }
@@ -86,7 +86,7 @@ pub(crate) fn reach(kind: &str, run: &Run) -> Markup {
 pub(crate) fn ladder(kind: &str, run: &Run) -> Markup {
     let (failed, what) = failure(kind, run);
     html! {
-        ol.ladder aria-label="How far a request gets" {
+        ol.ladder aria-label="Request phases" {
             @for (step, seconds) in passed(run, failed) {
                 li { b { (step) } span { (duration(seconds)) } }
             }
@@ -133,8 +133,8 @@ pub(crate) fn newest_bad_runs(
     let longest = shown.iter().map(|(_, run)| run.duration_seconds).fold(1e-6, f64::max);
     html! {
         section {
-            h2 { "Newest bad runs" }
-            @if shown.is_empty() { p.dim { "None is known." } }
+            h2 { "Latest bad runs" }
+            @if shown.is_empty() { p.dim { "No details are stored." } }
             @for (i, (voter, run)) in shown.iter().enumerate() {
                 details open[i == 0] {
                     summary.run data-row {

@@ -95,9 +95,9 @@ pub fn slo(site: &Site, view: &SloPage) -> String {
         (periods::of_slo(&view.slo.metadata, &view.periods))
         @if !status.probe.is_empty() && !view.spending.limits_duration {
             section {
-                h2 { "What it does not see" }
+                h2 { "Limitations" }
                 p.prose {
-                    b { "Slow answers." } " Each answer within the timeout counts as good. "
+                    b { "Slow responses." } " Each response within the timeout counts as good. "
                     code { "maxDuration" } " in the source of the good runs sets a limit."
                 }
             }
@@ -108,7 +108,7 @@ pub fn slo(site: &Site, view: &SloPage) -> String {
 
 fn head(view: &SloPage, now: Now<'_>) -> Head {
     let SloPage { slo, alerts, around, .. } = view;
-    let (name, status) = (text(&slo.metadata.name), &slo.status);
+    let (name, status) = (text(slo.metadata.shown_name()), &slo.status);
     let sentence = match (status.left(), status.gone_at(now.at)) {
         _ if status.no_data => format!("Too much data is missing or wrong to evaluate {name}."),
         (None, _) => format!("The budget of {name} is not known."),
@@ -142,7 +142,7 @@ fn head(view: &SloPage, now: Now<'_>) -> Head {
             }
             @if !status.probe.is_empty() {
                 a.btn href=(probe_path(&slo.metadata.namespace, &status.probe)) {
-                    "Probe " (text(&status.probe))
+                    "Open probe " (text(&status.probe))
                 }
             }
         }
@@ -196,7 +196,7 @@ fn objectives(slo: &Slo, now: Now<'_>) -> Markup {
             }
             table.t {
                 thead { tr {
-                    th { "Name" } th { "Measures" } th { "Objective" }
+                    th { "Name" } th { "Indicator" } th { "Objective" }
                     @if is_composite { th { "Weight" } }
                     th { "Budget" }
                 } }
@@ -205,7 +205,7 @@ fn objectives(slo: &Slo, now: Now<'_>) -> Markup {
                         @let Object { metadata, status, .. } = objective;
                         tr {
                             td { a href=(slo_path(metadata)) data-row { (text(&metadata.name)) } }
-                            td data-l="measures" { (measures(objective)) }
+                            td data-l="indicator" { (measures(objective)) }
                             td { (goal(status)) }
                             @if let Some(weight) = status.weight {
                                 td data-l="weight" { (weight) }
@@ -228,11 +228,11 @@ fn burn_rates(site: &Site, slo: &Slo) -> Markup {
         section {
             h2 {
                 "Burn rates"
-                small { "an alert fires when both windows pass the limit in the middle" }
+                small { "an alert fires when both windows exceed the threshold" }
             }
             table.t.rules {
                 thead { tr {
-                    th { "Rule" } th { "State" } th { "Limit" } th { "Long window" }
+                    th { "Rule" } th { "Status" } th { "Threshold" } th { "Long window" }
                     th { "Short window" }
                 } }
                 tbody {
@@ -244,7 +244,7 @@ fn burn_rates(site: &Site, slo: &Slo) -> Markup {
                                 (text(rule.state.as_str()))
                                 @if let Some(at) = rule.since { " for " (between(at, site.now())) }
                             }
-                            td data-l="limit" {
+                            td data-l="threshold" {
                                 (format!("{:.1}x", rule.burn_rate))
                                 @if rule.for_seconds > 0.0 { " for " (duration(rule.for_seconds)) }
                             }

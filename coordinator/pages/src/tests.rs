@@ -212,7 +212,7 @@ fn incident_that_no_longer_fires_does_not_claim_an_outage() {
 
         let [class, _, sentence, _] = head(&page);
         assert_eq!([class, sentence], ["ok", expected]);
-        for part in ["roll back", "Newest bad runs", "of 15 bad"] {
+        for part in ["roll back", "Latest bad runs", "of 15 bad"] {
             assert!(!page.contains(part), "{part} is in {page}");
         }
     }

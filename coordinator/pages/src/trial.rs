@@ -1,4 +1,4 @@
-//! Puts the results of "Try it" and "Run now" into words.
+//! Puts the results of "Test" and "Run now" into words.
 
 use probity_api::{Changed, Outcome, TriedRun};
 use probity_proto::reason::Class;

@@ -62,7 +62,7 @@ pub(super) fn chart(day: &GameDay, now: Now<'_>) -> Markup {
     };
     html! {
         section {
-            h2 { "What happened" small { "0 is " (clock(zero, now)) } }
+            h2 { "Events" small { "0 is " (clock(zero, now)) } }
             (axis.draw(now, "day", &lanes))
         }
     }
@@ -179,8 +179,8 @@ fn verdict(axis: &Axis, day: &GameDay, probe: &str) -> Markup {
     if up_since < axis.to {
         all.push((up_since, axis.to, "up", "up".to_owned()));
     }
-    let drawing = bars(axis, &format!("The verdict of {}", text(probe)), &all);
-    let (name, value) = (html! { small { "its verdict" } }, html! { "down " (total(&down)) });
+    let drawing = bars(axis, &format!("Status of {}", text(probe)), &all);
+    let (name, value) = (html! { small { "status" } }, html! { "down " (total(&down)) });
     html! { @if !down.is_empty() { (lane(&name, &drawing, &value)) } }
 }
 

@@ -53,7 +53,7 @@ pub(super) fn expected(day: &GameDay) -> Markup {
     failed_first.sort_by_key(|measured| Judgement::of(day, measured));
     html! {
         section {
-            h2 { "Expected and measured" }
+            h2 { "Expectations" }
             table.t {
                 thead { tr { th { "Expected" } th { "Measured" } th { "Within" } th {} } }
                 tbody {
@@ -130,9 +130,9 @@ pub(super) fn pages(day: &GameDay) -> Markup {
     html! {
         @if let Some(pages @ [_, ..]) = day.pages.as_deref() {
             section {
-                h2 { "Alerts that fired" small { "times count from the step's injection" } }
+                h2 { "Fired alerts" small { "times count from the step's injection" } }
                 table.t {
-                    thead { tr { th { "Alert" } th { "Step" } th { "Fired" } th { "Told" } } }
+                    thead { tr { th { "Alert" } th { "Step" } th { "Fired" } th { "Notified" } } }
                     tbody {
                         @for page in pages {
                             tr {
@@ -161,7 +161,7 @@ pub(super) fn steps(day: &GameDay) -> Markup {
         section {
             h2 { "Steps" small { (printable(&parameters.collect::<Vec<_>>().join(", "))) } }
             table.t {
-                thead { tr { th { "Step" } th { "Action" } th { "For" } th { "Hosts" } } }
+                thead { tr { th { "Step" } th { "Action" } th { "Duration" } th { "Hosts" } } }
                 tbody {
                     @for step in day.plan.load.iter().chain(&day.plan.steps) {
                         tr {

@@ -1,4 +1,4 @@
-//! The section "What to do" of an incident's page. A rollback comes first, because it helps even
+//! The section "Next step" of an incident's page. A rollback comes first, because it helps even
 //! before the cause is understood. Then come the steps that the service's owners wrote.
 
 use maud::{Markup, html};
@@ -11,7 +11,7 @@ use crate::shell::probe_path;
 use crate::surroundings::EventKind;
 use crate::words::{between, capitalized, text};
 
-/// The section "What to do" shows at most this many custom instructions in total. Operators write
+/// The section "Next step" shows at most this many custom instructions in total. Operators write
 /// these instructions in the `steps` annotation of a probe, SLO or policy.
 const STEPS_MAX: usize = 12;
 
@@ -31,7 +31,7 @@ pub(super) fn advice(view: &Incident) -> Markup {
     let next_step = next_step.filter(|_| probe.is_none());
     html! {
         section.first {
-            h2 { "What to do" }
+            h2 { "Next step" }
             ol.do {
                 @if let Some(day) = game_day {
                     li {

@@ -25,7 +25,7 @@ pub(super) fn looks(all: &[SecondLook], now: Now<'_>) -> Markup {
 fn table(look: &SecondLook) -> Markup {
     html! {
         table.t {
-            thead { tr { th { "Tried" } th { "Result" } th { "Took" } } }
+            thead { tr { th { "Test" } th { "Result" } th { "Duration" } } }
             tbody {
                 @for tried in &look.tries {
                     tr {

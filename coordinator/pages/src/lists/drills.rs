@@ -36,7 +36,7 @@ pub fn drills(
         (changes(&all.items))
         @if !all.items.is_empty() {
             section {
-                h2 { "Time until an alert pages " small { "by probe, and by the way it fails" } }
+                h2 { "Time until an alert pages " small { "by probe and failure mode" } }
                 (filter("drills", words, rows.len()))
                 @if !rows.is_empty() { (map(&rows)) }
                 p.note {
@@ -91,7 +91,7 @@ fn head(site: &Site, all: &[Object<Drill>]) -> Head {
     head.more = html! {
         @if let Some(oldest) = drills().map(|drill| drill.started_at).min() {
             @let unknown = total(DrillOutcome::Unknown);
-            @if gaps > 0 && unknown > 0 { b { "For " (unknown) " more, the answer is unknown. " } }
+            @if gaps > 0 && unknown > 0 { b { "For " (unknown) " more, the result is unknown. " } }
             "The oldest drill began " (ago(oldest, site.now())) ". "
             (drills().filter(is_covered).count()) " of " (count(all.len() as u64, "drilled probe"))
             " paged for each failure. "
@@ -100,7 +100,7 @@ fn head(site: &Site, all: &[Object<Drill>]) -> Head {
                 "Next drill: " (ago(next, site.now())) "."
             }
         } @else {
-            "A drill shows which failures would wake somebody. It breaks nothing, and sends no "
+            "A drill shows which failures would page. It breaks nothing, and sends no "
             "message: " code { "probity drill --all --quick" }
         }
     };
@@ -144,7 +144,7 @@ fn changes(all: &[Object<Drill>]) -> Markup {
     html! {
         @if !changes.is_empty() {
             section.first {
-                h2 { "Changes for most gaps " small { "words in capitals stand for your values" } }
+                h2 { "Suggested fixes " small { "words in capitals stand for your values" } }
                 ol.do.changes {
                     @for ((action, line), gaps) in changes.iter().take(CHANGES_MAX) {
                         li {

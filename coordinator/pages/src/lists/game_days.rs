@@ -16,11 +16,11 @@ use crate::gameday_words::{is_judged, sentence};
 use crate::marks::{Mark, mark};
 use crate::shell::{Head, Section, Site, Tone, document, game_day_path};
 use crate::times::{Now, moment};
-use crate::words::{capitalized, names, optional, text};
+use crate::words::{names, optional, text};
 
-const COLUMNS: Columns = Columns("of-game-days", &["Game day", "Result", "Answer", "Began", "By"]);
-const TESTED: Columns =
-    Columns("of-tests", &["Service", "Result", "Tested against", "When", "Game day"]);
+const COLUMNS: Columns =
+    Columns("of-game-days", &["Game day", "Result", "Summary", "Start", "User"]);
+const TESTED: Columns = Columns("of-tests", &["Service", "Result", "Faults", "Time", "Game day"]);
 
 /// Builds the web page that lists game days. `days` must be sorted newest first.
 ///
@@ -46,15 +46,15 @@ pub fn gamedays(
         }
     }
     let answer = match (running.first(), others.first()) {
-        (Some(day), _) => format!("{} is running.", capitalized(&text(&day.metadata.name))),
+        (Some(day), _) => format!("{} is running.", text(&day.metadata.name)),
         _ if !failed.is_empty() => {
             let scenarios = names(failed.iter().map(|day| day.status.plan.scenario.as_str()));
-            format!("{} failed the last time.", capitalized(&scenarios))
+            format!("{scenarios} failed the last time.")
         }
         (None, Some(day)) if day.status.result == Some(GameDayResult::Passed) => {
-            "The newest game day passed.".to_owned()
+            "The latest game day passed.".to_owned()
         }
-        (None, Some(day)) => format!("The newest game day was {}.", optional(&day.status.result)),
+        (None, Some(day)) => format!("The latest game day was {}.", optional(&day.status.result)),
         (None, None) => "No game day has run yet.".to_owned(),
     };
     let tone = if failed.is_empty() { Tone::Fine } else { Tone::Finding };
@@ -64,7 +64,8 @@ pub fn gamedays(
             "Find out whether somebody would be notified: " code { "probity gameday run SCENARIO" }
         };
     }
-    let mut sections = [("Running", running), ("Failed the last time", failed), ("Ended", others)];
+    let mut sections =
+        [("Running", running), ("Latest failures", failed), ("Past game days", others)];
     for (_, days) in &mut sections {
         days.retain(|Object { metadata, status, .. }| {
             let texts =
@@ -78,7 +79,7 @@ pub fn gamedays(
         (scenario_forms(&site.may, scenarios, words))
         (filter("game days", words, sections.iter().map(|(_, days)| days.len()).sum()))
         @for (title, days) in current { (COLUMNS.section(title, days, |d| row(d, site.now()))) }
-        (TESTED.section("What was tested", &tested, |test| test_row(test, site.now())))
+        (TESTED.section("Coverage", &tested, |test| test_row(test, site.now())))
         (COLUMNS.section(ended.0, &ended.1, |d| row(d, site.now())))
     };
     document(site, &head, &main)

@@ -12,15 +12,15 @@ use crate::times::{Now, ago, moment};
 use crate::words::{between, count, text};
 
 const COLUMNS: Columns =
-    Columns("of-incidents", &["What", "Severity", "Began", "Lasted", "Acknowledged by"]);
+    Columns("of-incidents", &["Incident", "Severity", "Start", "Duration", "Acknowledged by"]);
 
 /// The title of a section of the list, and the mark of its rows.
 type Part = (&'static str, Mark);
-const ALARM: Part = ("Needs you now", Mark::Down);
-const TAKEN: Part = ("Being handled", Mark::Down);
+const ALARM: Part = ("Unacknowledged", Mark::Down);
+const TAKEN: Part = ("In progress", Mark::Down);
 const TICKET: Part = ("Not paging", Mark::Soon);
-const RECOVERED: Part = ("Recovered, but an alert still fires", Mark::Past);
-const COOLING: Part = ("Cooling down", Mark::Soon);
+const RECOVERED: Part = ("Recovered, alert still firing", Mark::Past);
+const COOLING: Part = ("Recovery period", Mark::Soon);
 const RESOLVED: Part = ("Resolved", Mark::Past);
 
 fn part(incident: &Incident) -> Part {
@@ -56,7 +56,7 @@ pub fn incidents(site: &Site, incidents: &List<Incident>, words: &str) -> String
     let worst = statuses().map(|incident| Handling::of_incident(incident).tone()).max();
     let mut head = Head::new(Section::Incidents, worst.unwrap_or_default(), "incidents", sentence);
     if site.has_status_page && !site.may.publish.is_empty() {
-        head.actions = html! { p.act { a.btn href="/incidents/news" { "Publish news" } } };
+        head.actions = html! { p.act { a.btn href="/incidents/news" { "Post update" } } };
     }
     let ended = statuses().filter_map(|incident| incident.resolved_at).max();
     if let Some(at) = ended.filter(|_| open == 0) {

@@ -8,9 +8,10 @@ use crate::marks::{Mark, mark};
 use crate::shell::{Head, Section, Site, document, slo_path};
 use crate::slo::words::{goal, measures};
 use crate::slo::{outage_state, tone};
-use crate::words::{capitalized, names, percent, text};
+use crate::words::{names, percent, text};
 
-const COLUMNS: Columns = Columns("of-slos", &["SLO", "Measures", "Objective", "Budget", "Left"]);
+const COLUMNS: Columns =
+    Columns("of-slos", &["SLO", "Indicator", "Objective", "Budget", "Remaining"]);
 
 /// The icon for an SLO. In order of priority: an alert fires and runs fail, data is missing, the
 /// budget is spent, an alert fires for a past failure, or all is fine.
@@ -45,16 +46,19 @@ pub fn slos(site: &Site, slos: &List<Slo>, alerts: &List<Alert>, words: &str) ->
             code { "probity explain slo" }
         };
     } else {
-        head.actions = html! { p.act { a.btn href="/slos/report" { "Past periods" } } };
+        head.actions = html! { p.act { a.btn href="/slos/report" { "View past periods" } } };
     }
     all.retain(|(_, Object { metadata, status, .. })| {
-        contains_words(&[&metadata.namespace, &metadata.name, &status.probe], words)
+        contains_words(
+            &[&metadata.namespace, &metadata.name, metadata.shown_name(), &status.probe],
+            words,
+        )
     });
     let sections = [
-        (Mark::Down, "Burning too fast"),
-        (Mark::Unknown, "Too little data"),
-        (Mark::Soon, "Spent"),
-        (Mark::Past, "Recovered, but an alert still fires"),
+        (Mark::Down, "High burn rate"),
+        (Mark::Unknown, "Insufficient data"),
+        (Mark::Soon, "Budget spent"),
+        (Mark::Past, "Recovered, alert still firing"),
         (Mark::Up, "Budget left"),
     ];
     let main = html! {
@@ -70,7 +74,7 @@ pub fn slos(site: &Site, slos: &List<Slo>, alerts: &List<Alert>, words: &str) ->
 fn sentence(all: &[(Mark, &Object<Slo>)]) -> String {
     let named = |wanted: Mark| -> Vec<&str> {
         let of_state = all.iter().filter(|(state, _)| *state == wanted);
-        of_state.map(|(_, slo)| slo.metadata.name.as_str()).collect()
+        of_state.map(|(_, slo)| slo.metadata.shown_name()).collect()
     };
     let (burning, unknown, spent) = (named(Mark::Down), named(Mark::Unknown), named(Mark::Soon));
     match (burning.len(), unknown.len(), spent.len()) {
@@ -79,8 +83,8 @@ fn sentence(all: &[(Mark, &Object<Slo>)]) -> String {
         (0, 0, 1) => format!("The budget of {} is spent.", names(spent)),
         (0, 0, _) => format!("The budgets of {} are spent.", names(spent)),
         (0, ..) => format!("Too much data is missing or wrong to evaluate {}.", names(unknown)),
-        (1, ..) => format!("{} spends its budget too fast.", capitalized(&names(burning))),
-        _ => format!("{} spend their budgets too fast.", capitalized(&names(burning))),
+        (1, ..) => format!("{} spends its budget too fast.", names(burning)),
+        _ => format!("{} spend their budgets too fast.", names(burning)),
     }
 }
 
@@ -91,7 +95,7 @@ fn row(slo: &Object<Slo>, state: Mark) -> Markup {
         tr {
             td {
                 a href=(slo_path(metadata)) data-row {
-                    (mark(state)) (text(&metadata.name))
+                    (mark(state)) (text(metadata.shown_name()))
                 }
                 " " small { (text(&metadata.namespace)) }
             }

@@ -69,7 +69,7 @@ pub(super) fn budget(
                         "A new budget begins " (moment(period.end, now))
                     } @else {
                         "After " (duration(slo.window_seconds))
-                        " a failure no longer counts: + is what comes back"
+                        " a failure no longer counts: + marks recovered budget"
                     }
                 }
             }
@@ -81,7 +81,7 @@ pub(super) fn budget(
             }
         }
         section {
-            h2 { "What spent it" }
+            h2 { "Budget consumption" }
             @if amounts.bad <= 0.0 {
                 p.dim { "No failure counts in this window." }
             } @else {
@@ -90,7 +90,7 @@ pub(super) fn budget(
             }
             @if amounts.excluded > 0.0 {
                 p.note {
-                    "Planned work excludes " (amount(&slo.unit, amounts.excluded))
+                    "Maintenance excludes " (amount(&slo.unit, amounts.excluded))
                     @if slo.unit != SloUnit::Time { " of the " (counted(&slo.unit)) } "."
                 }
             }
@@ -215,7 +215,7 @@ fn table(slo: &Slo, spending: &Spending, spenders: &[Spender<'_>], now: Now<'_>)
         table.t {
             thead { tr {
                 th { "Event" } th.num { "Budget" } th.num { (capitalized(&what)) } (headers())
-                th { "Comes back" }
+                th { "Recovery" }
             } }
             tbody {
                 @for spender in spenders.iter().rev() {
@@ -223,7 +223,7 @@ fn table(slo: &Slo, spending: &Spending, spenders: &[Spender<'_>], now: Now<'_>)
                         td { i.kk.(spender.class()) { (spender.letter) } " " (link(spender.event)) }
                         (cost(spender.bad, spender.event.is_estimated))
                         (cells(spender.event, now))
-                        td.nw data-l="Comes back" { (moment(spender.comes_back, now)) }
+                        td.nw data-l="Recovery" { (moment(spender.comes_back, now)) }
                     }
                 }
                 @if other >= 0.5 {

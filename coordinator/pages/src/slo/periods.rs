@@ -34,7 +34,7 @@ pub fn slo_report(site: &Site, all: &List<Compliance>, month: &str, namespace: &
         @if all.next.is_some() {
             b { "These are only the first SLOs: choose a month or a namespace. " }
         }
-        "Each period is judged by the objective of its time. For a spreadsheet: "
+        "Each period uses the objective that applied then. For a spreadsheet: "
         code { "probity slo report -A -o csv" }
     };
     let main = html! {
@@ -69,7 +69,7 @@ pub(super) fn of_slo(slo: &Metadata, all: &List<Compliance>) -> Markup {
     };
     html! {
         section {
-            h2 { "Periods" small { "each is judged by the objective of its time" } }
+            h2 { "Periods" small { "each uses the objective that applied then" } }
             (table("Period", &html! {
                 @for result in own.status.periods.iter().rev().take(NEWEST_MAX) {
                     (row(result, &html! {
@@ -90,7 +90,7 @@ fn table(first: &str, rows: &Markup) -> Markup {
         table.t.list.of-periods {
             thead { tr {
                 th { (first) } th { "Result" } th { "Objective" } th { "Achieved" }
-                th { "Spent of the period’s budget" } th { "Note" }
+                th { "Period budget spent" } th { "Note" }
             } }
             tbody { (rows) }
         }
@@ -112,7 +112,7 @@ fn row(result: &PeriodResult, first: &Markup) -> Markup {
             td.top { (mark(state)) (text(&result.verdict())) }
             td data-l="objective" { (target.map(exact_percent).unwrap_or_default()) }
             td data-l="achieved" { (result.achieved_ppm.map(exact_percent).unwrap_or_default()) }
-            td data-l="spent of the period’s budget" { (spent.unwrap_or_default()) }
+            td data-l="period budget spent" { (spent.unwrap_or_default()) }
             td { (text(&result.remarks())) }
         }
     }

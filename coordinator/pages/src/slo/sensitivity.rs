@@ -17,10 +17,10 @@ pub(super) fn sensitivity(slo: &Slo) -> Markup {
     let rows = PERCENTAGES.iter().filter(|percentage| fires(*percentage / 100.0)).count() + 1;
     html! {
         section {
-            h2 { "When would it notify?" small { "if this share began to fail" } }
+            h2 { "Time to notification" small { "by error rate" } }
             table.t.sens {
                 thead { tr {
-                    th { "Bad " (counted(&slo.unit)) } th { "Time until somebody is notified" }
+                    th { "Bad " (counted(&slo.unit)) } th { "Time to notification" }
                     @for rule in &slo.rules { th { (text(&rule.name)) } }
                 } }
                 tbody { @for bad in PERCENTAGES.into_iter().take(rows) { (row(&triggers, bad)) } }
@@ -46,9 +46,9 @@ fn smallest_outages(sensitivity: &Sensitivity) -> Markup {
     };
     html! {
         section {
-            h2 { "The smallest outage that it notices" small { "the share that must fail" } }
+            h2 { "Smallest detected outage" small { "minimum error rate" } }
             table.t {
-                thead { tr { th { "Length" } th { "Pages" } th { "Makes a ticket" } } }
+                thead { tr { th { "Duration" } th { "Page" } th { "Ticket" } } }
                 tbody {
                     @for outage in &sensitivity.outages {
                         tr {

@@ -26,7 +26,7 @@ fn prober(name: &str, alive: bool, sick: bool) -> Value {
 fn fleet_names_its_problem_and_only_allowed_faults() {
     for (alive, sick, expected) in [
         (true, false, "All 2 probers are healthy."),
-        (true, true, "Prober fra-2 is sick."),
+        (true, true, "Prober fra-2 is unhealthy."),
         (false, false, "Prober fra-2 is silent."),
     ] {
         let items = [prober("fra-1", true, false), prober("fra-2", alive, sick)];
@@ -48,8 +48,8 @@ fn failed_scenario_is_a_finding_until_it_passes() {
         });
         sentence(&gamedays(&site(), &of(json!({"items": days})), &Default::default(), ""))
     };
-    assert_eq!(head(["aborted", "failed"]), "Outage failed the last time.");
-    assert_eq!(head(["passed", "failed"]), "The newest game day passed.");
+    assert_eq!(head(["aborted", "failed"]), "outage failed the last time.");
+    assert_eq!(head(["passed", "failed"]), "The latest game day passed.");
 }
 
 #[test]

@@ -63,7 +63,7 @@ fn burn_alert_of_a_repaired_service_says_that_it_has_recovered() {
     let all = pages("recovered", "up");
     for (name, page) in &all {
         assert_eq!(head(page)[0], "warn", "{name}");
-        for claim in ["is failing", "has been down", "too fast", "Needs you now", "roll back"] {
+        for claim in ["is failing", "has been down", "too fast", "Unacknowledged", "roll back"] {
             assert!(!page.contains(claim), "{name} says {claim:?}: {page}");
         }
     }
@@ -199,11 +199,14 @@ fn blindness_is_the_headline_and_cannot_wait() {
         let page = overview(&site, &view(&[(20, "unknown")], alerts));
 
         let [class, _, sentence, more] = head(&page);
-        assert_eq!([class, sentence], [tone, "Probity is blind: it gets no results of 20 checks."]);
+        assert_eq!(
+            [class, sentence],
+            [tone, "Probity has no data: it gets no results of 20 checks."]
+        );
         assert!(more.ends_with("since 03:10. 0 of 20 probes are known to be up."), "{more}");
         assert!(!more.contains("can wait") && !page.contains("Not paging"), "{page}");
     }
-    assert!(head(&fleet(&site, &Fleet::default()))[2].starts_with("Probity is blind"));
+    assert!(head(&fleet(&site, &Fleet::default()))[2].starts_with("Probity has no data"));
 }
 
 #[test]
@@ -214,11 +217,14 @@ fn outage_that_a_prober_sees_comes_before_blind_checks() {
     let [_, _, sentence, more] = head(&overview(&site, &shown));
 
     assert_eq!(sentence, "Checkout has been down for 8 min in all 2 zones.");
-    assert!(more.contains("Probity is blind: it gets no results of 1 check."), "{more}");
+    assert!(more.contains("Probity has no data: it gets no results of 1 check."), "{more}");
 
     let mut shown = shown;
     shown.troubled[0].status.kind = "push".to_owned();
-    assert!(head(&overview(&site, &shown))[2].starts_with("Probity is blind"), "no prober sees it");
+    assert!(
+        head(&overview(&site, &shown))[2].starts_with("Probity has no data"),
+        "no prober sees it"
+    );
 }
 
 #[test]
@@ -232,10 +238,10 @@ fn dead_coordinator_is_named_and_not_counted() {
 
     assert_eq!(
         head(&calm)[..3],
-        ["warn", "a coordinator is silent", "Coordinator c does not answer."]
+        ["warn", "a coordinator is silent", "Coordinator c is unreachable."]
     );
     assert!(words(&calm).contains("2 of 3 coordinators"), "{calm}");
-    assert!(head(&overview(&site, &down))[3].contains("Coordinator c does not answer."));
+    assert!(head(&overview(&site, &down))[3].contains("Coordinator c is unreachable."));
 }
 
 #[test]
