@@ -1,9 +1,12 @@
-//! The page about alerting: what holds back notifications, and do the receivers take them?
+//! The page about alerting: maintenance windows, silences, routes and receivers.
+
+mod routes;
 
 use std::collections::BTreeSet;
 
 use maud::{Markup, html};
 use probity_api::{List, Maintenance, MaintenancePhase, Metadata, Object, ReceiverReach, Silence};
+use probity_proto::v1::RouteSpec;
 
 use crate::controls::{object_button, removal_button};
 use crate::fields::result_area;
@@ -27,6 +30,8 @@ pub struct Alerting {
     pub maintenances: List<Maintenance>,
     /// The silences in force.
     pub silences: List<Silence>,
+    /// The routes, each with its namespace and name.
+    pub routes: Vec<(Metadata, RouteSpec)>,
     /// The receivers, each with its namespace and origin.
     pub receivers: Vec<(Metadata, ReceiverReach)>,
     /// The namespace and the name of each receiver that has left the files of `up`.
@@ -47,11 +52,15 @@ pub fn alerting(site: &Site, view: &Alerting) -> String {
     let mut receivers: Vec<_> = view.receivers.iter().collect();
     receivers.retain(|(of, _)| matches(of, String::new()));
     receivers.sort_by_key(|(_, receiver)| receiver.last_error.is_none());
+    let mut routes: Vec<_> = view.routes.iter().collect();
+    routes.retain(|(of, route)| matches(of, routes::search_text(route)));
+    let found = maintenances.len() + silences.len() + routes.len() + receivers.len();
     let main = html! {
         (result_area("result"))
-        (filter("this page", &view.words, maintenances.len() + silences.len() + receivers.len()))
-        (MAINTENANCES.section("Maintenance windows and pauses", &maintenances, |m| maintenance(site, m)))
+        (filter("this page", &view.words, found))
+        (MAINTENANCES.section("Maintenance windows", &maintenances, |m| maintenance(site, m)))
         (SILENCES.section("Silences", &silences, |one| silence(site, one)))
+        (routes::COLUMNS.section("Routes", &routes, |(of, route)| routes::row(of, route)))
         (RECEIVERS.section("Receivers", &receivers, |(of, one)| receiver(site, view, of, one)))
     };
     document(site, &head(site, view), &main)
@@ -77,7 +86,7 @@ fn head(site: &Site, view: &Alerting) -> Head {
     let (tone, sentence, more) = if view.receivers.is_empty() {
         (Tone::Finding, "There is no receiver, so alerts reach nobody.".to_owned(), holds)
     } else if failing.is_empty() {
-        (Tone::Fine, holds, String::new())
+        (Tone::Fine, "Alerting".to_owned(), holds)
     } else {
         (Tone::Finding, format!("Notifications to {} fail.", names(failing)), holds)
     };

@@ -13,7 +13,8 @@ use probity_core::State;
 use probity_core::alerting::reach::{Answers, ReceiverReach};
 use probity_pages::{Alerting, Choices, Namespaces, ProbeEditor};
 use probity_proto::ResourceKind;
-use probity_proto::v1::Resource;
+use probity_proto::v1::resource::Spec;
+use probity_proto::v1::{Resource, RouteSpec};
 use probity_resources::chat::FORMATS;
 use serde::Deserialize;
 
@@ -100,6 +101,24 @@ page!(new_receiver(reader, Query(asked) => Query<Asked>) {
     Ok(probity_pages::new_receiver(&reader.site, &choices, &formats))
 });
 
+/// Reads the routes that the viewer may see.
+async fn routes(reader: &Reader) -> Result<Vec<(Metadata, RouteSpec)>, Problem> {
+    let scope = reader.scope.clone();
+    let see = move |all: &mut Vec<_>, _: &State, _: &Live<'_>, resource: &Resource| {
+        if let Some(Spec::Route(route)) = &resource.spec
+            && scope.may_read(&resource.namespace)
+        {
+            let of = Metadata {
+                namespace: resource.namespace.clone(),
+                name: resource.name.clone(),
+                ..Metadata::default()
+            };
+            all.push((of, route.clone()));
+        }
+    };
+    Ok(api::fold_kind(&reader.shared.node, ResourceKind::Route, Vec::new(), see).await?)
+}
+
 page!(alerting(reader, Query(asked) => Query<Asked>) {
     let maintenances = reader.all().await?;
     let silences = reader.all().await?;
@@ -122,7 +141,8 @@ page!(alerting(reader, Query(asked) => Query<Asked>) {
     let receivers = api::fold_kind(node, ResourceKind::Receiver, Vec::new(), see).await?;
     let lost = receivers.iter().filter(|(of, _)| reader.is_lost_receiver(of));
     let lost = lost.map(|(of, _)| [of.namespace.clone(), of.name.clone()]).collect();
-    let view = Alerting { words: asked.q, maintenances, silences, receivers, lost };
+    let routes = routes(&reader).await?;
+    let view = Alerting { words: asked.q, maintenances, silences, routes, receivers, lost };
     Ok(probity_pages::alerting(&reader.site, &view))
 });
 
