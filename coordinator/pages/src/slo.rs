@@ -125,6 +125,7 @@ fn head(view: &SloPage, now: Now<'_>) -> Head {
     let mut head = Head::new(Section::Slos, tone(slo, alerts), &name, sentence);
     head.more = html! {
         (about(&name, status, now))
+        (budget_note(view))
         @if !firing.is_empty() {
             "Firing: " (names(firing)) ". "
             @if outage_state(&slo.metadata, alerts) == Some(&OutageState::Recovered) {
@@ -148,6 +149,26 @@ fn head(view: &SloPage, now: Now<'_>) -> Head {
         }
     };
     head
+}
+
+/// Explains why budget is left although the page also shows a result below the objective.
+fn budget_note(view: &SloPage) -> Markup {
+    let slo = &view.slo.status;
+    if slo.no_data || slo.left().is_none() || slo.is_spent() {
+        return html! {};
+    }
+    let achieved = slo.amounts.as_ref().and_then(|amounts| amounts.good_share());
+    let is_below = achieved.is_some_and(|share| share * 1e6 < f64::from(slo.target_ppm));
+    html! {
+        @if is_below && slo.unit != SloUnit::Composite {
+            "The result so far is below the objective, but covers only the time with data. "
+            "The budget is sized for the whole window, so some of it is left. "
+        }
+        @if periods::is_missed_so_far(&view.slo.metadata, &view.periods) {
+            "“Missed so far” under Periods counts only the current period up to now, "
+            "while the budget covers the whole window. "
+        }
+    }
 }
 
 /// Says what an SLO asks for, what it has, and what is wrong with its data.

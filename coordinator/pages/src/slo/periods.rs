@@ -62,6 +62,13 @@ pub fn slo_report(site: &Site, all: &List<Compliance>, month: &str, namespace: &
     document(site, &head, &main)
 }
 
+/// Whether the open period of an objective is below its target.
+pub(super) fn is_missed_so_far(slo: &Metadata, all: &List<Compliance>) -> bool {
+    let own = all.items.iter().filter(|item| item.metadata.name == slo.name);
+    own.flat_map(|item| &item.status.periods)
+        .any(|one| one.state == PeriodState::Open && one.result == ComplianceResult::Missed)
+}
+
 /// The section about periods on the page of one objective.
 pub(super) fn of_slo(slo: &Metadata, all: &List<Compliance>) -> Markup {
     let Some(own) = all.items.iter().find(|item| item.metadata.name == slo.name) else {

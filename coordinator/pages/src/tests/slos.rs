@@ -69,3 +69,15 @@ fn incident_pays_before_an_older_maintenance_and_an_hour_pays_once() {
 
     assert_eq!(costs.iter().map(|(_, bad)| bad.round()).collect::<Vec<_>>(), [30.0, 10.0]);
 }
+
+#[test]
+fn remaining_budget_is_explained_only_below_the_objective() {
+    for (bad, is_explained) in [(70.0, true), (0.0, false)] {
+        let mut sample = samples::slo("shop", "web");
+        sample["status"]["amounts"]["bad"] = json!(bad);
+
+        let [page, _] = pages(&sample);
+
+        assert_eq!(page.contains("sized for the whole window"), is_explained, "{page}");
+    }
+}
