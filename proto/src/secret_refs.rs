@@ -9,6 +9,29 @@ pub const START: &str = "$(secrets.";
 /// The name of a secret is that of a file.
 const NAME_BYTES_MAX: usize = 255;
 
+/// A header or a field holds a credential if its name contains one of these.
+const CREDENTIAL_WORDS: [&str; 11] = [
+    "auth",
+    "cookie",
+    "credential",
+    "jwt",
+    "key",
+    "pass",
+    "pwd",
+    "secret",
+    "session",
+    "signature",
+    "token",
+];
+
+/// Whether a value must become a secret. It may also name an existing one.
+pub fn is_credential(name: &str, value: &str) -> bool {
+    let name = name.to_ascii_lowercase();
+    CREDENTIAL_WORDS.iter().any(|word| name.contains(word))
+        && !value.is_empty()
+        && !value.contains(START)
+}
+
 /// The reference to a secret.
 pub fn reference(name: &str) -> String {
     format!("{START}{name})")

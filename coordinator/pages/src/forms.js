@@ -13,6 +13,7 @@
    * @property {string} [confirmation]
    */
   /** @typedef {Record<string, unknown>} Fields */
+  /** @typedef {HTMLInputElement | HTMLTextAreaElement} Setting */
 
   // The key under which an answer waits for the next page.
   const CARRIED = "probity-answer";
@@ -60,20 +61,23 @@
 
   // The editor of a probe saves only its YAML. The server writes the short form into that.
   const shortForm = document.getElementById("settings");
-  const settings = Array.from(shortForm?.querySelectorAll("input") ?? []);
+  const settings = /** @type {Setting[]} */ (
+    Array.from(shortForm?.querySelectorAll("[data-setting]") ?? [])
+  );
   const yaml = /** @type {HTMLTextAreaElement} */ (document.getElementById("definition"));
-  /** @type {(field: HTMLInputElement) => string | boolean} */
-  const valueOf = field => (field.type === "checkbox" ? field.checked : field.value);
+  /** @type {(field: Setting) => string | boolean} */
+  const valueOf = field =>
+    "checked" in field && field.type === "checkbox" ? field.checked : field.value;
   // The value of each field according to the YAML.
   const written = new Map(settings.map(field => [field, valueOf(field)]));
-  /** @type {(field: HTMLInputElement) => string | boolean} */
+  /** @type {(field: Setting) => string | boolean} */
   const writtenOf = field => written.get(field) ?? "";
 
-  /** @type {(field: HTMLInputElement, values: Fields) => void} */
+  /** @type {(field: Setting, values: Fields) => void} */
   const showSetting = (field, values) => {
     const value = values[field.dataset.setting ?? ""];
     field.parentElement?.toggleAttribute("hidden", value === undefined);
-    if (field.type === "checkbox") field.checked = Boolean(value);
+    if ("checked" in field && field.type === "checkbox") field.checked = Boolean(value);
     else field.value = String(value ?? "");
     written.set(field, valueOf(field));
   };
@@ -82,8 +86,8 @@
   /** @type {() => Promise<Answer>} */
   const reconcile = async () => {
     const definition = yaml.value;
-    /** @type {(field: HTMLInputElement) => boolean} */
-    const isBeingTyped = field => field.type === "text" && field === document.activeElement;
+    /** @type {(field: Setting) => boolean} */
+    const isBeingTyped = field => field.type !== "checkbox" && field === document.activeElement;
     const done = settings.filter(field => yaml.form?.ariaBusy || !isBeingTyped(field));
     const sent = settings.map(field => (done.includes(field) ? valueOf : writtenOf)(field));
     const changed = done.filter(field => valueOf(field) !== writtenOf(field));

@@ -156,8 +156,20 @@ fn editor_form(editor: &ProbeEditor) -> Markup {
 
 /// These fields have no `name`, so they are not saved: the script has them written into the YAML.
 fn settings(editor: &ProbeEditor) -> Markup {
-    let ProbeSettings { name, target, interval, check_from, text, down_for, any_certificate, slo } =
-        &editor.settings;
+    let ProbeSettings {
+        name,
+        display_name,
+        target,
+        interval,
+        check_from,
+        method,
+        headers,
+        status_codes,
+        text,
+        down_for,
+        any_certificate,
+        slo,
+    } = &editor.settings;
     let field = |key: &str, label: &str, value: &Option<String>, help: &str| {
         html! {
             label hidden[value.is_none()] {
@@ -173,9 +185,18 @@ fn settings(editor: &ProbeEditor) -> Markup {
             @if editor.version == 0 {
                 (field("name", "Name", name, "It cannot change later: the history belongs to it."))
             } @else { (field("target", "Address", target, "")) }
+            (field("displayName", "Display name", display_name, "Empty: the name of the probe"))
             (field("interval", "Interval", interval, "Such as 30s or 5m"))
             (field("checkFrom", "Zones", check_from,
                 "“all” zones, some such as “office, frankfurt”, or “1 prober”. Empty: the default"))
+            (field("method", "Method", method, "Empty: GET, or POST with a body"))
+            label hidden[headers.is_none()] {
+                "Headers"
+                textarea data-setting="headers" rows="3" autocapitalize="off" autocomplete="off"
+                    spellcheck="false" { (headers.as_deref().unwrap_or_default()) }
+                small { "One “Name: value” per line. For a credential, write $(secrets.NAME)" }
+            }
+            (field("statusCodes", "Status codes", status_codes, "Such as 200, 3xx. Empty: 2xx"))
             (field("text", "Required text", text, "Empty: no text is required"))
             (field("downFor", "Alert delay", down_for, "Downtime before an alert. Empty: no alert"))
             (field("slo", "SLO", slo, "Good runs in 30 days, such as 99.9%. Empty: none"))

@@ -6,6 +6,7 @@
 pub(crate) mod added_file;
 mod check_from;
 pub(crate) mod durations;
+mod headers;
 pub(crate) mod parse;
 pub(crate) mod settings;
 pub(crate) mod yaml;

@@ -7,10 +7,13 @@ use probity_resources::{DEFAULT_INTERVAL, owned_slo, proposal};
 use serde_json::{Value, json};
 use tonic::Status;
 
-use super::check_from;
 use super::durations::as_in_files;
+use super::{check_from, headers};
 
 const BODY: &[&str] = &["http", "expect", "body"];
+const HEADERS: &[&str] = &["http", "headers"];
+const METHOD: &[&str] = &["http", "method"];
+const STATUS: &[&str] = &["http", "expect", "status"];
 const TITLE: &[&str] = &["http", "expect", "title"];
 
 /// Reads the settings that a probe of this kind has.
@@ -25,9 +28,13 @@ pub(crate) fn read(document: &Value) -> ProbeSettings {
     let from = if spec["push"].is_null() { check_from::read(&spec["placement"]) } else { None };
     ProbeSettings {
         name: shown(&document["metadata"]["name"]),
+        display_name: Some(shown(&document["metadata"]["displayName"]).unwrap_or_default()),
         target: shown(&spec["target"]),
         interval: spec["push"].is_null().then_some(interval),
         check_from: from.filter(|text| !text.contains(is_active)),
+        method: has_one_body.then(|| shown(get(spec, METHOD)).unwrap_or_default()),
+        headers: has_one_body.then(|| headers::read(get(spec, HEADERS))),
+        status_codes: has_one_body.then(|| status_codes(spec)),
         text: has_one_body.then_some(text),
         down_for: Some(down_for.unwrap_or_default()),
         any_certificate: trust_path(spec).map(|path| *get(spec, &path) == true),
@@ -37,11 +44,23 @@ pub(crate) fn read(document: &Value) -> ProbeSettings {
 
 /// Writes the given settings, and leaves all else alone. The parser then checks their values.
 pub(super) fn write(document: &mut Value, settings: ProbeSettings) -> Result<(), Status> {
-    let ProbeSettings { name, target, interval, check_from, text, down_for, any_certificate, slo } =
-        settings;
+    write_request(document, &settings)?;
+    if let Some(typed) = &settings.display_name {
+        set(document, &["metadata", "displayName"], filled(typed.trim()));
+    }
+    let ProbeSettings {
+        name,
+        target,
+        interval,
+        check_from,
+        text,
+        down_for,
+        any_certificate,
+        slo,
+        ..
+    } = settings;
     let [interval, down_for] = [interval, down_for].map(|typed| Some(as_in_files(&typed?)));
     let before = read(document);
-    let lacks = |key| Status::invalid_argument(format!("this kind of probe has no setting {key}"));
     let old_name = before.name.unwrap_or_default();
     let name = name.map_or(old_name.clone(), |name| name.trim().to_lowercase().replace(' ', "-"));
     document["metadata"]["name"] = json!(name);
@@ -88,6 +107,38 @@ pub(super) fn write(document: &mut Value, settings: ProbeSettings) -> Result<(),
         set(spec, &path, accepts.then_some(json!(true)));
     }
     Ok(())
+}
+
+fn lacks(key: &str) -> Status {
+    Status::invalid_argument(format!("this kind of probe has no setting {key}"))
+}
+
+/// Writes the method, the headers and the status codes of an HTTP probe with one request.
+fn write_request(document: &mut Value, settings: &ProbeSettings) -> Result<(), Status> {
+    let before = read(document);
+    let spec = &mut document["spec"];
+    if let Some(typed) = &settings.method {
+        before.method.ok_or_else(|| lacks("method"))?;
+        set(spec, METHOD, filled(&typed.trim().to_ascii_uppercase()));
+    }
+    if let Some(typed) = &settings.headers {
+        before.headers.ok_or_else(|| lacks("headers"))?;
+        let new = headers::write(get(spec, HEADERS), typed)?;
+        set(spec, HEADERS, new);
+    }
+    if let Some(typed) = &settings.status_codes {
+        before.status_codes.ok_or_else(|| lacks("statusCodes"))?;
+        let code = |word: &str| word.parse::<u16>().map_or_else(|_| json!(word), Value::from);
+        let words = typed.split([',', ' ']).filter(|word| !word.is_empty());
+        let codes: Vec<_> = words.map(code).collect();
+        set(spec, STATUS, (!codes.is_empty()).then_some(Value::Array(codes)));
+    }
+    Ok(())
+}
+
+fn status_codes(spec: &Value) -> String {
+    let codes: Vec<_> = list(spec, STATUS).iter().filter_map(shown).collect();
+    shown(get(spec, STATUS)).unwrap_or_else(|| codes.join(", "))
 }
 
 /// Fits the times that depend on the interval, and have no field in the form.

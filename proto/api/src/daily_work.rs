@@ -139,6 +139,9 @@ pub struct ProbeSettings {
     /// The name of the probe.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
+    /// The name on pages and in notifications. Empty: the name of the probe.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub display_name: Option<String>,
     /// The target, if the probe has only one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub target: Option<String>,
@@ -149,6 +152,16 @@ pub struct ProbeSettings {
     /// `1 prober` or `all probers`. Empty: the default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub check_from: Option<String>,
+    /// The HTTP method. Empty: the default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub method: Option<String>,
+    /// The request headers, one `Name: value` per line. The value `(hidden)` stands for a
+    /// credential in the definition, and keeps it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub headers: Option<String>,
+    /// The accepted status codes, such as `2xx, 301`. Empty: the default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub status_codes: Option<String>,
     /// A text that the body must contain. Empty: none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub text: Option<String>,

@@ -6,23 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use probity_proto::secret_refs;
+use probity_proto::secret_refs::{self, is_credential};
 use serde_json::{Value, json};
-
-/// A header or a field holds a credential if its name contains one of these.
-const WORDS: [&str; 11] = [
-    "auth",
-    "cookie",
-    "credential",
-    "jwt",
-    "key",
-    "pass",
-    "pwd",
-    "secret",
-    "session",
-    "signature",
-    "token",
-];
 
 /// The secrets of one probe.
 pub(super) struct Credentials<'a> {
@@ -31,14 +16,6 @@ pub(super) struct Credentials<'a> {
     target: &'a str,
     /// The text of each secret and of its `.allow` file, by the name of the file.
     pub(super) files: BTreeMap<String, String>,
-}
-
-/// Whether a value must become a secret. It may also name an existing one.
-pub(super) fn is_credential(name: &str, value: &str) -> bool {
-    let name = name.to_ascii_lowercase();
-    WORDS.iter().any(|word| name.contains(word))
-        && !value.is_empty()
-        && !value.contains(secret_refs::START)
 }
 
 /// The secrets to which a part of a document refers.

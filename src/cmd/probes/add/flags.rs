@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use probity_prober::oneshot::ProbeOptions;
 use probity_proto::probe_kind::ProbeKind;
+use probity_proto::secret_refs::is_credential;
 use probity_proto::units::format_duration;
 use probity_proto::v1::{
     BodyAssertion, Header, HeaderAssertion, ResolverServer, ResolverTransport, StatusRange,
@@ -16,7 +17,7 @@ use probity_resources::proposal::Subject;
 use probity_resources::{FAMILIES, HTTP_VERSIONS, LOOK_MODES};
 use serde_json::{Map, Value, json};
 
-use super::credentials::{Credentials, is_credential};
+use super::credentials::Credentials;
 use crate::Fail;
 use crate::args::AddArgs;
 
