@@ -60,7 +60,7 @@ pub fn gameday(site: &Site, day: &Object<GameDay>, all: &List<GameDay>) -> Strin
             (end_faults_buttons(&site.may, day))
             a.btn href={ (game_day_path(metadata)) "?report=true" }
                 download={ (metadata.name) ".html" } { "Download report" }
-            @if let Some(url) = &status.trace_url { a.btn href=(url) { "Open trace" } }
+            @if let Some(url) = &status.trace_url { a href=(url) { "Trace" } }
         }
     };
     let link = |Object { metadata, status, .. }: &Object<GameDay>| {

@@ -121,7 +121,7 @@ fn cost(view: &Incident, now: Now<'_>) -> Markup {
                     (percent(bad * spending.share_of_count)) " of the budget"
                     @if event.to.is_none() { " so far" } ". "
                 }
-                a href=(slo_path(&slo.metadata)) { (text(slo.metadata.shown_name())) } ": "
+                a href=(slo_path(&slo.metadata)) { (text(&slo.metadata.name)) } ": "
                 (outlook(&slo.status, now)) "."
             }
         }

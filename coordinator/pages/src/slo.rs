@@ -108,7 +108,7 @@ pub fn slo(site: &Site, view: &SloPage) -> String {
 
 fn head(view: &SloPage, now: Now<'_>) -> Head {
     let SloPage { slo, alerts, around, .. } = view;
-    let (name, status) = (text(slo.metadata.shown_name()), &slo.status);
+    let (name, status) = (text(&slo.metadata.name), &slo.status);
     let sentence = match (status.left(), status.gone_at(now.at)) {
         _ if status.no_data => format!("Too much data is missing or wrong to evaluate {name}."),
         (None, _) => format!("The budget of {name} is not known."),

@@ -49,10 +49,7 @@ pub fn slos(site: &Site, slos: &List<Slo>, alerts: &List<Alert>, words: &str) ->
         head.actions = html! { p.act { a.btn href="/slos/report" { "View past periods" } } };
     }
     all.retain(|(_, Object { metadata, status, .. })| {
-        contains_words(
-            &[&metadata.namespace, &metadata.name, metadata.shown_name(), &status.probe],
-            words,
-        )
+        contains_words(&[&metadata.namespace, &metadata.name, &status.probe], words)
     });
     let sections = [
         (Mark::Down, "High burn rate"),
@@ -74,7 +71,7 @@ pub fn slos(site: &Site, slos: &List<Slo>, alerts: &List<Alert>, words: &str) ->
 fn sentence(all: &[(Mark, &Object<Slo>)]) -> String {
     let named = |wanted: Mark| -> Vec<&str> {
         let of_state = all.iter().filter(|(state, _)| *state == wanted);
-        of_state.map(|(_, slo)| slo.metadata.shown_name()).collect()
+        of_state.map(|(_, slo)| slo.metadata.name.as_str()).collect()
     };
     let (burning, unknown, spent) = (named(Mark::Down), named(Mark::Unknown), named(Mark::Soon));
     match (burning.len(), unknown.len(), spent.len()) {
@@ -95,7 +92,7 @@ fn row(slo: &Object<Slo>, state: Mark) -> Markup {
         tr {
             td {
                 a href=(slo_path(metadata)) data-row {
-                    (mark(state)) (text(metadata.shown_name()))
+                    (mark(state)) (text(&metadata.name))
                 }
                 " " small { (text(&metadata.namespace)) }
             }
