@@ -10,10 +10,12 @@ use jiff::Timestamp;
 use probity_api::{self as wire, Compliance, History, List, Status};
 use probity_coordinator_node::{Node, ProposeError};
 use probity_core::account::AccountView;
-use probity_pages::{ProbeList, Search};
+use probity_pages::{ProbeTable, Search};
 use probity_proto::v1::Verdict;
 
 use crate::history::{HistoryOf, Period};
+use crate::probe_list::RowQuery;
+use crate::probe_rank::Ranked;
 use crate::slos::compliance::Asked;
 use crate::uptime_report::{self, UptimeQuery};
 use crate::zones::table::{self, TableQuery};
@@ -47,14 +49,9 @@ pub fn histories(node: &Node, probes: Vec<HistoryOf>, period: Period) -> Read<'_
     Box::pin(crate::history::histories(node, probes, period))
 }
 
-/// Reads one page of the probes that match a search.
-pub fn probe_list<'a>(
-    node: &'a Node,
-    scope: &'a Scope,
-    words: String,
-    page: usize,
-) -> Read<'a, ProbeList> {
-    Box::pin(crate::probe_list::probe_list(node, scope, words, page))
+/// Reads one page of the probes that [`wall()`] has found.
+pub fn probe_list(node: &Node, all: Vec<Ranked>, query: RowQuery) -> Read<'_, ProbeTable> {
+    Box::pin(crate::probe_list::probe_list(node, all, query))
 }
 
 /// Reads when each prober last ran a check.

@@ -49,7 +49,7 @@ struct Newest {
 }
 
 /// A probe is down since its first check went down, and up since its last check came up.
-pub(crate) fn severity(&(verdict, since_us): &(Verdict, i64)) -> (u8, i64) {
+fn severity(&(verdict, since_us): &(Verdict, i64)) -> (u8, i64) {
     match verdict {
         Verdict::Down => (2, -since_us),
         Verdict::Unknown => (1, -since_us),
@@ -265,7 +265,7 @@ pub(crate) fn outage_of(state: &State, c: &CheckRecord) -> Option<Outage> {
 }
 
 /// A prober's vote and its newest outcomes, without the details of runs.
-pub(crate) fn vote(v: &VoterRecord) -> wire::Voter {
+fn vote(v: &VoterRecord) -> wire::Voter {
     let outcomes = |o: &OutcomeRun| wire::Outcomes { count: o.count, reason: o.reason().into() };
     wire::Voter {
         prober: v.prober.clone(),

@@ -1,21 +1,19 @@
-//! Reads the probes for the first page of the dashboard. That page lists the probes in the worst
-//! state by name, and sums up the others in groups.
+//! Reads all probes once for the overview. The result has the status of each probe, the worst
+//! ones for the banner, and the sums of each group.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use jiff::Timestamp;
 use probity_coordinator_node::{Live, ProposeError};
-use probity_core::{State, alerting, checks, pair_prefix, verdict};
-use probity_pages::surroundings::Event;
-use probity_pages::{Group, Grouping, Search, TRENDS_MAX, Trend};
+use probity_core::{State, checks, pair_prefix};
+use probity_pages::{Group, Grouping, ProbeState, Search};
 use probity_proto::v1::*;
 use probity_proto::{ResourceKind, zone};
 
-use crate::convert::timestamp;
 use crate::incremental::{StateReader, fold_kind};
+use crate::owner_texts::display_name;
+use crate::probe_rank::{Ranked, rank_probe};
 use crate::scope::Scope;
-use crate::surroundings::windows;
 use crate::totals::doubted_checks;
 use crate::zones::names;
 
@@ -23,12 +21,7 @@ use crate::zones::names;
 const TROUBLED_MAX: usize = 20;
 /// Maximum number of healthy probes that a group lists by name.
 const NAMES_MAX: usize = 24;
-/// The dashboard reads the votes of at most this many checks per probe. Votes show in which zones
-/// the probe runs. They also reveal broken paths, where a target is up but some probers cannot
-/// reach it.
-///
-/// For a probe with more checks, the zones come from the first checks, and broken paths are not
-/// reported.
+/// The zones of a probe come from the votes of at most this many of its checks.
 const VOTED_MAX: usize = 50;
 /// The dashboard groups probes, for example by team. It shows at most this many groups by name, and
 /// merges the rest into one unnamed group.
@@ -48,13 +41,8 @@ pub struct Wall {
     pub troubled_more: usize,
     /// The groups of probes, by name.
     pub groups: BTreeMap<String, Group>,
-    /// The probes that get a 24-hour history chart on the dashboard. Every probe in `troubled` gets
-    /// one. Healthy probes get one too, unless there are more than `TRENDS_MAX` of them.
-    pub trends: Vec<Trend>,
-    /// The maintenance windows to draw.
-    pub windows: Vec<Event>,
-    /// When the oldest of the probes was created.
-    pub watched_since: Option<Timestamp>,
+    /// The status of each probe, by namespace and name.
+    pub ranked: Vec<Ranked>,
 }
 
 /// A probe that is not up, or that some probers cannot reach. The order of the fields defines the
@@ -69,8 +57,6 @@ pub struct Troubled {
     pub name: String,
     /// How many targets it has.
     pub checks: usize,
-    /// Whether it is down, and neither it nor one of its SLOs has an alert.
-    pub is_unnotified: bool,
 }
 
 /// The working data for building the dashboard's overview: the user's filters, and the results from
@@ -87,7 +73,7 @@ struct Reading {
 /// Builds the dashboard's overview, called the wall, from the probes that match `search`. Probes
 /// outside `scope` are left out.
 ///
-/// A probe must match every search word. A word matches if it appears in the probe's name,
+/// A probe must match every search word. A word matches if it appears in the probe's names,
 /// namespace or labels. A word like `zone=eu` also matches if the probe runs in the zone `eu`.
 pub(crate) async fn wall(
     node: &impl StateReader,
@@ -102,19 +88,7 @@ pub(crate) async fn wall(
     wall.troubled.sort();
     wall.troubled_more = wall.troubled.len().saturating_sub(TROUBLED_MAX);
     wall.troubled.truncate(TROUBLED_MAX);
-    if wall.trends.len() > TRENDS_MAX {
-        wall.trends.clear();
-    }
-    wall.trends.extend(wall.troubled.iter().map(|probe| trend(&probe.namespace, &probe.name, &[])));
-    let scope = scope.clone();
-    let read = move |state: &State, _: &Live<'_>| windows(state, |of, _| scope.may_read(of));
-    wall.windows = node.read_state("wall", read).await?;
     Ok(wall)
-}
-
-fn trend(namespace: &str, name: &str, groups: &[&str]) -> Trend {
-    let groups = groups.iter().map(|group| ((*group).to_owned(), Default::default())).collect();
-    Trend { namespace: namespace.to_owned(), name: name.to_owned(), groups, ..Trend::default() }
 }
 
 /// Returns the text that a search is matched against: the probe's namespace, name and labels.
@@ -135,40 +109,17 @@ fn probers<'a>(state: &'a State, probe: &Resource) -> Vec<&'a ProberRecord> {
     counting.filter_map(|voter| state.probers.get(&voter.prober)).collect()
 }
 
-/// Whether the check's target is up, but some probers cannot reach it.
-fn has_broken_path(state: &State, check: &str) -> bool {
-    let is_broken = |finding| matches!(finding, verdict::Finding::PathBroken { .. });
-    verdict::findings(state, check).into_iter().any(is_broken)
-}
-
 impl Reading {
     fn see(&mut self, state: &State, _: &Live<'_>, probe: &Resource) {
         if !self.scope.may_read(&probe.namespace) || !self.matches(state, probe) {
             return;
         }
         self.wall.total += 1;
-        let created = timestamp(probe.created_at_us);
-        self.wall.watched_since = Some(self.wall.watched_since.map_or(created, |t| t.min(created)));
-        let (mut checks, mut is_up, mut down_since) = (0, false, None);
-        let mut is_cut_off = false;
-        for check in checks::records_of_probe(state, &probe.namespace, &probe.name) {
-            checks += 1;
-            match check.verdict() {
-                Verdict::Up => {
-                    is_up = true;
-                    is_cut_off |= checks <= VOTED_MAX
-                        && self.doubted.contains(&check.check)
-                        && has_broken_path(state, &check.check);
-                }
-                Verdict::Down if alerting::is_standby(state, check) => {}
-                Verdict::Down => {
-                    let since = check.verdict_since_us;
-                    down_since = Some(down_since.map_or(since, |first: i64| first.min(since)));
-                }
-                Verdict::Unknown => {}
-            }
-        }
-        let is_fine = is_up && down_since.is_none() && (!is_cut_off || checks > VOTED_MAX);
+        let ranked = rank_probe(state, probe, &self.doubted);
+        let down_since = ranked.down_since_us;
+        // The banner reads no votes of a larger probe, so only the table shows its broken paths.
+        let is_cut_off = ranked.state == ProbeState::Degraded && ranked.targets <= VOTED_MAX;
+        let is_fine = ranked.targets_up > 0 && down_since.is_none() && !is_cut_off;
         let groups = self.groups_of(state, probe);
         for name in &groups {
             let all = &mut self.wall.groups;
@@ -191,13 +142,10 @@ impl Reading {
                 since_us: Reverse(down_since.unwrap_or_default()),
                 namespace: probe.namespace.clone(),
                 name: probe.name.clone(),
-                checks,
-                is_unnotified: down_since.is_some()
-                    && alerting::is_unnotified(state, &probe.namespace, &probe.name),
+                checks: ranked.targets,
             });
-        } else if self.wall.trends.len() <= TRENDS_MAX {
-            self.wall.trends.push(trend(&probe.namespace, &probe.name, &groups));
         }
+        self.wall.ranked.push(ranked);
     }
 
     fn groups_of<'a>(&self, state: &'a State, probe: &'a Resource) -> Vec<&'a str> {
@@ -217,7 +165,9 @@ impl Reading {
         if self.words.is_empty() {
             return true;
         }
-        let text = searched_text(probe).to_lowercase();
+        let shown = display_name(probe).unwrap_or_default();
+        let shown = shown.as_str().unwrap_or_default();
+        let text = format!("{} {shown}", searched_text(probe)).to_lowercase();
         self.words.iter().all(|word| {
             text.contains(word)
                 || word.strip_prefix("zone=").is_some_and(|name| {

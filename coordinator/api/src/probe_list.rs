@@ -1,112 +1,123 @@
-//! Reads data for two web pages. For the list of probes, it reads the probes that match a search.
+//! Reads data for two web pages. For the overview, it reads one page of the table of probes.
 //! For the list of probers, it reads the time of each prober's newest run.
 
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
-use probity_api::Metadata;
+use probity_api::{MaintenanceProbing, Metadata};
 use probity_coordinator_node::{Live, Node, ProposeError};
-use probity_core::checks::prober_state;
-use probity_core::{State, alerting, checks, maintenance, pair_prefix};
-use probity_pages::{PROBES_PER_PAGE, ProbeList, ProbeRow, ProbeState, contains_words};
-use probity_proto::v1::*;
+use probity_core::admission::Change;
+use probity_core::alerting::reach::{self, Answers};
+use probity_core::{State, alerting, resource_key, slo};
+use probity_pages::{PROBES_PER_PAGE, ProbeRow, ProbeState, ProbeTable};
+use probity_proto::severity::is_urgent;
+use probity_proto::v1::{Resource, VoterRecord};
 use probity_proto::{ResourceKind, lower};
 
-use crate::checks::{outage_of, vote};
-use crate::convert::time;
-use crate::evidence;
-use crate::incremental::{fold, fold_kind};
-use crate::overview::searched_text;
-use crate::scope::Scope;
+use crate::convert::{seconds_u, text, time};
+use crate::incremental::{IncrementalRead, StateReader, TimeSlice, fold, run};
+use crate::owner_texts::display_name;
+use crate::probe_rank::Ranked;
+use crate::{checks, evaluation, maintenance};
 
-fn rank_check(check: &CheckRecord) -> ProbeState {
-    match check.verdict() {
-        Verdict::Down => ProbeState::Down,
-        Verdict::Unknown => ProbeState::Unknown,
-        Verdict::Up => ProbeState::Up,
-    }
+/// Selects the rows of the table of probes.
+#[derive(Debug, Default)]
+pub struct RowQuery {
+    /// The only status to list.
+    pub status: Option<ProbeState>,
+    /// The number of the page, from 1. A number outside the table means the nearest page.
+    pub page: usize,
+    /// The namespaces and names of probes that are degraded even if they are up.
+    pub alerting: BTreeSet<(String, String)>,
 }
 
-/// A probe that matches the search. Details are read only for the probes on the requested page.
-struct Found {
-    rank: ProbeState,
-    metadata: Metadata,
-    targets: usize,
-    worst_check: String,
-}
-
-/// Reads a page of the probes that contain all `words` in their names or labels.
+/// Sorts the probes by status, and reads the details of those on one page.
 pub(crate) async fn probe_list(
-    node: &Node,
-    scope: &Scope,
-    words: String,
-    page: usize,
-) -> Result<ProbeList, ProposeError> {
-    let (scope, wanted) = (scope.clone(), words.clone());
-    let see = move |all: &mut Vec<Found>, state: &State, _: &Live<'_>, probe: &Resource| {
-        let shown = || crate::owner_texts::display_name(probe).map(|name| name.to_string());
-        let matches = || {
-            wanted.is_empty()
-                || contains_words(&[&searched_text(probe), &shown().unwrap_or_default()], &wanted)
-        };
-        if scope.may_read(&probe.namespace) && matches() {
-            all.push(rank_probe(state, probe));
+    node: &impl StateReader,
+    mut all: Vec<Ranked>,
+    query: RowQuery,
+) -> Result<ProbeTable, ProposeError> {
+    let mut counts = BTreeMap::<ProbeState, usize>::new();
+    for probe in &mut all {
+        if probe.state == ProbeState::Up && query.alerting.contains(&probe.key) {
+            probe.state = ProbeState::Degraded;
         }
-    };
-    let mut all = fold_kind(node, ResourceKind::Probe, Vec::new(), see).await?;
-    all.sort_by_key(|found| found.rank);
-    let count = |rank| all.iter().filter(|found| found.rank == rank).count();
-    let (total, up, down) = (all.len(), count(ProbeState::Up), count(ProbeState::Down));
-    let page = page.min(total.div_ceil(PROBES_PER_PAGE)).max(1);
-    let shown: Vec<_> = all.drain((page - 1) * PROBES_PER_PAGE..).take(PROBES_PER_PAGE).collect();
-    let rows = node.query(|state, _| shown.into_iter().map(|found| row(state, found)).collect());
-    Ok(ProbeList { words, page, total, up, down, rows: rows.await?, ..ProbeList::default() })
+        *counts.entry(probe.state).or_default() += 1;
+    }
+    all.retain(|probe| query.status.is_none_or(|status| status == probe.state));
+    // The latest outage comes first, so that a page of old ones cannot hide it.
+    all.sort_by_key(|probe| (probe.state, Reverse(probe.down_since_us)));
+    let pages = all.len().div_ceil(PROBES_PER_PAGE).max(1);
+    let page = query.page.clamp(1, pages);
+    all.truncate(page * PROBES_PER_PAGE);
+    let unread = all.split_off((page - 1) * PROBES_PER_PAGE).into_iter();
+    let rows = run(node, Rows { unread, answers: None, rows: Vec::new() }).await?.rows;
+    Ok(ProbeTable { status: query.status, page, pages, counts, rows })
 }
 
-fn rank_probe(state: &State, probe: &Resource) -> Found {
-    let Resource { namespace, name, .. } = probe;
-    let mut targets = 0;
-    let checks = checks::records_of_probe(state, namespace, name).inspect(|_| targets += 1);
-    let is_standby =
-        |c: &CheckRecord| c.verdict() == Verdict::Down && alerting::is_standby(state, c);
-    let worst = checks.filter(|check| !is_standby(check)).min_by_key(|check| {
-        (
-            rank_check(check),
-            std::cmp::Reverse(super::checks::severity(&(check.verdict(), check.verdict_since_us))),
-        )
-    });
-    let rank = match maintenance::pause_of(state, namespace, name) {
-        Some(_) => ProbeState::Paused,
-        None => worst.map_or(ProbeState::Unknown, rank_check),
-    };
-    let metadata = Metadata {
-        namespace: namespace.clone(),
-        name: name.clone(),
-        display_name: crate::owner_texts::display_name(probe),
-        ..Metadata::default()
-    };
-    Found {
-        rank,
-        metadata,
-        targets,
-        worst_check: worst.map(|c| c.check.clone()).unwrap_or_default(),
+struct Rows {
+    unread: std::vec::IntoIter<Ranked>,
+    answers: Option<Answers>,
+    rows: Vec<ProbeRow>,
+}
+
+impl IncrementalRead for Rows {
+    fn read_next(&mut self, state: &State, _: &Live<'_>, turn: &mut TimeSlice) -> bool {
+        let answers = self.answers.get_or_insert_with(|| Answers::of(state));
+        for ranked in self.unread.by_ref() {
+            self.rows.extend(read_row(state, &ranked, answers));
+            if !turn.has_time() {
+                return false;
+            }
+        }
+        true
     }
 }
 
-fn row(state: &State, found: Found) -> ProbeRow {
-    let Found { rank, metadata, targets, worst_check } = found;
-    let row = ProbeRow { metadata, state: rank, targets, ..ProbeRow::default() };
-    let Some(check) = state.checks.get(&worst_check) else { return row };
-    let kind = check.spec.as_ref().and_then(|spec| spec.kind.as_ref());
-    let (kind, target) = kind.map(lower::describe).unwrap_or_default();
-    let prefix = pair_prefix(&check.check);
-    let voter = state
-        .voters
-        .prefix(&prefix)
-        .min_by_key(|voter| prober_state::status(voter) != check.verdict());
-    let voter = voter.map(vote);
-    let outage = outage_of(state, check).map(evidence::outage);
-    ProbeRow { since: time(check.verdict_since_us), outage, kind, target, voter, ..row }
+/// Returns `None` for a probe that was deleted meanwhile.
+fn read_row(state: &State, ranked: &Ranked, answers: &Answers) -> Option<ProbeRow> {
+    let (namespace, name) = &ranked.key;
+    let probe = state.resources.get(&resource_key(ResourceKind::Probe.name(), namespace, name))?;
+    let spent = slo::of_probe(state, namespace, name)
+        .filter_map(|(slo, _)| slo::budget_spent_ppm(state, namespace, &slo.name));
+    let windows = maintenance::running_for(state, probe).into_iter();
+    let pauses = windows.filter(|window| window.probing == MaintenanceProbing::Pause);
+    let is_unnotified = alerting::is_unnotified(state, namespace, name);
+    let mut row = ProbeRow {
+        metadata: Metadata {
+            namespace: namespace.clone(),
+            name: name.clone(),
+            display_name: display_name(probe),
+            ..Metadata::default()
+        },
+        state: ranked.state,
+        targets: ranked.targets,
+        targets_down: ranked.targets_down,
+        budget_left: spent.max().map(|ppm| 1.0 - ppm as f64 / 1e6),
+        is_unnotified,
+        can_page: !is_unnotified && can_page(state, probe, answers),
+        ..ProbeRow::default()
+    };
+    if ranked.state == ProbeState::Paused {
+        row.paused_until = pauses.map(|pause| pause.end).max();
+    }
+    if let Some(check) = state.checks.get(&ranked.worst_check) {
+        let kind = check.spec.as_ref().and_then(|spec| spec.kind.as_ref());
+        row.kind = kind.map_or("", |kind| lower::describe(kind).0);
+        row.check = checks::check(state, check, evaluation::with_runs(state, check));
+        row.interval_seconds = seconds_u(check.interval_us);
+        row.problem = state.push_checks.get(&check.check).and_then(|job| text(&job.problem));
+    }
+    Some(row)
+}
+
+fn can_page(state: &State, probe: &Resource, answers: &Answers) -> bool {
+    let slos = slo::of_probe(state, &probe.namespace, &probe.name).map(|(slo, _)| slo);
+    slos.chain([probe])
+        .flat_map(|resource| reach::of_resource(state, &Change::default(), resource, answers))
+        .filter(|rule| rule.obstacle.is_none())
+        .any(|rule| rule.labels.get("severity").is_some_and(|severity| is_urgent(severity)))
 }
 
 /// Reads the planned time of each prober's newest run. Unlike heartbeats, which only the leader
@@ -119,4 +130,64 @@ pub(crate) async fn newest_runs(node: &Node) -> Result<BTreeMap<String, Timestam
     };
     let all = fold(node, |state| &state.voters, BTreeMap::new(), see).await?;
     Ok(all.into_iter().filter_map(|(prober, us)| Some((prober, time(us)?))).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use probity_pages::Search;
+    use probity_proto::v1::{CheckRecord, Verdict};
+    use probity_rpc::access::Caller;
+
+    use super::*;
+    use crate::fixed_state::FixedState;
+    use crate::overview::wall;
+    use crate::scope::Scope;
+
+    /// 10,000 probes, of which the last 60 went down one after the other.
+    fn fleet() -> FixedState {
+        let mut state = State::new();
+        for number in 0..10_000 {
+            let verdict = if number < 9_940 { Verdict::Up } else { Verdict::Down };
+            state.resources.put(Resource {
+                kind: "Probe".to_owned(),
+                namespace: "shop".to_owned(),
+                name: format!("p{number:04}"),
+                ..Resource::default()
+            });
+            state.checks.put(CheckRecord {
+                check: format!("shop/p{number:04}"),
+                namespace: "shop".to_owned(),
+                probe: format!("p{number:04}"),
+                verdict: verdict as i32,
+                verdict_since_us: number,
+                ..CheckRecord::default()
+            });
+        }
+        FixedState::of(state)
+    }
+
+    #[test]
+    fn failing_probes_come_before_all_healthy_ones() {
+        let node = fleet();
+        let scope = Scope::of(&Caller::local(String::new()));
+        for (status, page, index, expected) in [
+            (None, 0, 0, Some("p9999")),
+            (None, 2, 9, Some("p9940")),
+            (None, 2, 10, Some("p5000")),
+            (None, 2, 11, Some("p0000")),
+            (None, usize::MAX, 49, Some("p9939")),
+            (Some(ProbeState::Up), 1, 0, Some("p0000")),
+            (Some(ProbeState::Paused), 7, 0, None),
+        ] {
+            let all = FixedState::done(wall(&node, &scope, &Search::default())).ranked;
+            let alerting = [("shop".to_owned(), "p5000".to_owned())].into();
+
+            let table =
+                FixedState::done(probe_list(&node, all, RowQuery { status, page, alerting }));
+
+            let name = table.rows.get(index).map(|row| row.metadata.name.as_str());
+            assert_eq!(name, expected, "{status:?}, page {page}");
+            assert_eq!(table.counts[&ProbeState::Down], 60);
+        }
+    }
 }

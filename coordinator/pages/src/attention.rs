@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use maud::{Markup, html};
 use probity_api::{
     Acknowledged, Alert, AlertState, Delivery, Fact, FactKind, Hold, Incident, MaintenanceProbing,
-    Metadata, Object, Probe, RunningMaintenance, Verdict,
+    Metadata, Object, OutageState, Probe, RunningMaintenance, Verdict,
 };
 use probity_proto::alert_source::AlertSource;
 use probity_proto::severity::is_urgent;
@@ -60,6 +60,12 @@ pub(crate) fn fact(fact: &Fact) -> Markup {
             div { dt { (capitalized(&text(label))) } dd { (with_commands(line)) } }
         }
     }
+}
+
+/// Whether an alert fires, and its runs still fail.
+pub(crate) fn is_failing(alert: &Alert) -> bool {
+    alert.state == AlertState::Firing
+        && alert.outage.as_ref().is_some_and(|outage| outage.state == OutageState::Failing)
 }
 
 /// Whether a receiver has learned of an alert, even if a newer message is still on its way.
@@ -159,6 +165,16 @@ impl<'a> Handling<'a> {
         }
     }
 
+    /// Names the first receiver that was notified. Ends with a space, unless it is empty.
+    pub(crate) fn first_delivery(&self, now: Now<'_>) -> Markup {
+        let all = self.receivers.iter().filter_map(|d| Some((d.first_delivered_at?, &d.receiver)));
+        html! {
+            @if let Some((at, receiver)) = all.min() {
+                "Delivered to " (text(receiver)) " at " (moment(at, now)) ". "
+            }
+        }
+    }
+
     /// Says which person acknowledged the alert, or else how far its notification got.
     pub(crate) fn sentence(&self, now: Now<'_>) -> Markup {
         let held = html! {
@@ -244,7 +260,7 @@ pub(crate) fn down_word(probe: &Probe) -> &'static str {
 }
 
 /// Says for how long a probe has been down, and from where:
-/// `Checkout has been down for 8 min in all 5 zones.`
+/// `checkout has been down for 8 min in all 5 zones.`
 pub(crate) fn outage(probe: &Object<Probe>, now: Now<'_>) -> String {
     let Object { metadata, status, .. } = probe;
     let name = text(metadata.shown_name());
@@ -252,7 +268,7 @@ pub(crate) fn outage(probe: &Object<Probe>, now: Now<'_>) -> String {
         && let Some(outage) = &status.outage
     {
         let since = moment(outage.started_at, now);
-        return format!("{} has been failing since {since}.", capitalized(&name));
+        return format!("{name} has been failing since {since}.");
     }
     let since = match &status.outage {
         Some(outage) => for_how_long(outage, now),
@@ -266,7 +282,7 @@ pub(crate) fn outage(probe: &Object<Probe>, now: Now<'_>) -> String {
     }
     let place = place(status);
     let space = if place.is_empty() { "" } else { " " };
-    format!("{} has been down {since}{space}{place}.", capitalized(&name))
+    format!("{name} has been down {since}{space}{place}.")
 }
 
 /// Returns a phrase that names the locations where a probe fails:
@@ -346,14 +362,14 @@ mod tests {
         let at = jiff::Timestamp::from_second(480).expect("a time");
         let now = Now { at, zone: &Default::default() };
         for (voters, sentence) in [
-            (&[("fra", "down")][..], "Checkout has been down for 8 min."),
+            (&[("fra", "down")][..], "checkout has been down for 8 min."),
             (
                 &[("fra", "down"), ("ams", "down")],
-                "Checkout has been down for 8 min in all 2 zones.",
+                "checkout has been down for 8 min in all 2 zones.",
             ),
-            (&[("a", "down"), ("b", "down"), ("c", "down")], "Checkout has been down for 8 min."),
-            (&[("fra", "down"), ("ams", "unknown")], "Checkout has been down for 8 min."),
-            (&[("fra", "down"), ("ams", "up")], "Checkout has been down for 8 min in fra."),
+            (&[("a", "down"), ("b", "down"), ("c", "down")], "checkout has been down for 8 min."),
+            (&[("fra", "down"), ("ams", "unknown")], "checkout has been down for 8 min."),
+            (&[("fra", "down"), ("ams", "up")], "checkout has been down for 8 min in fra."),
         ] {
             assert_eq!(outage(&probe(voters), now).replace('\u{a0}', " "), sentence);
         }

@@ -80,7 +80,7 @@ pub(crate) fn removal_button(path: &str, namespace: &str, name: &str, question: 
 
 /// The link to the form for a new probe.
 pub(crate) fn add_probe_link(may: &Permissions) -> Markup {
-    html! { @if !may.edit.is_empty() { p.act { a.btn href="/probes/new" { "Add a probe" } } } }
+    html! { @if !may.edit.is_empty() { a.btn href="/probes/new" { "Add probe" } } }
 }
 
 /// Two buttons for a running game day. One aborts the game day, and the other halts all faults.

@@ -6,19 +6,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use probity_api::{
-    Alert, AlertState, Annotation, GameDay, Incident, List, Maintenance, Object, Outage,
+    Alert, AlertState, Annotation, GameDay, Incident, List, Maintenance, Metadata, Object, Outage,
     OutageState, Probe, Slo, Verdict,
 };
 use probity_proto::alert_source::AlertSource;
 use probity_proto::severity::is_urgent;
 
-use crate::attention::{Handling, knows, outage, pause, source, subject, summary};
-use crate::healthy::Group;
+use crate::attention::{Handling, is_failing, knows, outage, pause, source, subject, summary};
+use crate::groups::Group;
 use crate::outages::{aftermath, age, began};
+use crate::probe_table::ProbeTable;
 use crate::search::Search;
-use crate::surroundings::Event;
 use crate::times::Now;
-use crate::trends::Trend;
 use crate::words::{capitalized, text};
 
 /// The data of the overview page.
@@ -35,20 +34,11 @@ pub struct Overview {
     pub troubled: Vec<Object<Probe>>,
     /// The number of probes in trouble that did not fit into `troubled`.
     pub troubled_more: usize,
-    /// The probes in `troubled` that are down and have no alert, as pairs of namespace and name.
-    pub unnotified: BTreeSet<(String, String)>,
+    /// The table of probes. `probity top` leaves it empty.
+    pub table: ProbeTable,
     /// The probes, divided into groups and keyed by group name. The viewer chooses how to group
     /// them, for example by namespace or by team.
     pub groups: BTreeMap<String, Group>,
-    /// Data for small charts that each show the last 24 hours of one probe. Each probe in
-    /// `troubled` gets a chart. The healthy probes get charts only if at most 100 probes are
-    /// healthy.
-    pub trends: Vec<Trend>,
-    /// The maintenance periods that are in progress, followed by the most recent ones that have
-    /// ended.
-    pub windows: Vec<Event>,
-    /// When the oldest of the matching probes was created.
-    pub watched_since: Option<Timestamp>,
     /// The alerts that are pending, firing or cooling down.
     pub alerts: List<Alert>,
     /// The SLOs.
@@ -64,6 +54,17 @@ pub struct Overview {
 }
 
 impl Overview {
+    /// The namespace and the name of each probe whose current runs make an alert fire. Such a probe
+    /// can be up, if it is slow or fails intermittently.
+    pub fn alerting_probes(&self) -> BTreeSet<(String, String)> {
+        let failing = self.alerts.items.iter().filter(|alert| is_failing(&alert.status));
+        let named = failing.filter_map(|alert| {
+            let name = Firing::of(alert, self).probe_name?;
+            Some((alert.metadata.namespace.clone(), name.to_owned()))
+        });
+        named.collect()
+    }
+
     /// Returns the number of healthy probes. A probe is healthy if it is up and has no broken
     /// network path between a prober and a target.
     pub(crate) fn up(&self) -> usize {
@@ -88,6 +89,7 @@ pub(crate) struct Firing<'a> {
     pub(crate) slo: Option<&'a Object<Slo>>,
     pub(crate) probe: Option<&'a Object<Probe>>,
     probe_name: Option<&'a str>,
+    display_name: Option<&'a str>,
     incident: Option<&'a Incident>,
     /// The outage of the alert's probe in its incident, or else of the alert.
     outage: Option<&'a Outage>,
@@ -113,15 +115,29 @@ impl<'a> Firing<'a> {
             slo = slos.find(|s| s.metadata.name == name && s.metadata.namespace == *namespace);
             probe_name = slo.map(|slo| slo.status.probe.as_str()).filter(|name| !name.is_empty());
         }
-        let probe = view.troubled.iter().find(|Object { metadata, .. }| {
+        let is_own = |metadata: &Metadata| {
             metadata.namespace == *namespace && Some(metadata.name.as_str()) == probe_name
-        });
+        };
+        let probe = view.troubled.iter().find(|probe| is_own(&probe.metadata));
+        let row = view.table.rows.iter().find(|row| is_own(&row.metadata));
+        let metadata = probe.map(|probe| &probe.metadata).or(row.map(|row| &row.metadata));
+        let display_name = metadata.map(Metadata::shown_name);
         let mut incidents = view.incidents.items.iter().map(|incident| &incident.status);
         let incident = incidents.find(|incident| Some(incident.number) == alert.status.incident);
         let outage = incident.and_then(|i| i.outage_of(namespace, probe_name.unwrap_or_default()));
         let outage = outage.or(alert.status.outage.as_ref());
         let since = incident.map(began).or(alert.status.since);
-        Firing { alert, slo, probe, probe_name, incident, outage, since, others: Vec::new() }
+        Firing {
+            alert,
+            slo,
+            probe,
+            probe_name,
+            display_name,
+            incident,
+            outage,
+            since,
+            others: Vec::new(),
+        }
     }
 
     /// This alert, and the others of its incident.
@@ -129,7 +145,7 @@ impl<'a> Firing<'a> {
         [self].into_iter().chain(&self.others)
     }
 
-    fn is_urgent(&self) -> bool {
+    pub(crate) fn is_urgent(&self) -> bool {
         is_urgent(&self.alert.status.severity)
     }
 
@@ -145,11 +161,17 @@ impl<'a> Firing<'a> {
         self.probe_name.map_or_else(|| subject(source(&self.alert.metadata).0), text)
     }
 
+    /// Like [`Firing::subject`], with the display name of a probe that the overview has read.
+    pub(crate) fn shown_name(&self) -> String {
+        self.display_name.map_or_else(|| self.subject(), text)
+    }
+
     /// The names of the incident's other probes that fail now.
     pub(crate) fn also_failing(&self) -> Vec<&'a str> {
         let failing = self.others.iter().filter(|other| other.condition() == Condition::Failing);
-        let names: BTreeSet<&str> = failing.filter_map(|other| other.probe_name).collect();
-        names.into_iter().filter(|name| Some(*name) != self.probe_name).collect()
+        let others = failing.filter(|other| other.probe_name != self.probe_name);
+        let names = others.filter_map(|other| other.display_name.or(other.probe_name));
+        BTreeSet::from_iter(names).into_iter().collect()
     }
 
     pub(crate) fn handling(&self) -> Handling<'a> {
@@ -191,7 +213,7 @@ impl<'a> Firing<'a> {
 
     /// The state of things in a few words, for the title of the page.
     pub(crate) fn title(&self) -> String {
-        let subject = self.subject();
+        let subject = self.shown_name();
         match self.condition() {
             Condition::Failing => format!("{subject} is failing"),
             Condition::Other => format!("alert about {subject}"),
@@ -207,7 +229,7 @@ impl<'a> Firing<'a> {
         {
             return outage(probe, now);
         }
-        let subject = capitalized(&self.subject());
+        let subject = self.shown_name();
         let after = self.outage.and_then(|outage| aftermath(&subject, outage, now));
         after.unwrap_or_else(|| match summary(&self.alert.status) {
             Some(summary) => format!("{}.", capitalized(&text(summary))),

@@ -1,8 +1,7 @@
 //! The web pages: pure functions that turn answers of the read API into HTML.
 //!
-//! Each page begins with a headline that answers the page's main question in one sentence. Charts
-//! draw healthy periods as a thin flat line, so that problems stand out. Colour is never the only
-//! signal: a shape or a word always gives the same information.
+//! Most pages begin with a banner that answers the page's main question in one sentence. Colour is
+//! never the only signal: a shape, a height or a word always gives the same information.
 //!
 //! All texts come from people, probers and targets, so the templates escape them. The pages use
 //! neither `style` attributes nor inline scripts, and their content security policy forbids both
@@ -13,6 +12,7 @@ mod alerting;
 mod attention;
 mod charts;
 mod controls;
+mod coverage;
 pub mod demo;
 mod digest;
 mod downtime;
@@ -25,7 +25,7 @@ mod gameday;
 pub mod gameday_columns;
 mod gameday_start;
 pub mod gameday_words;
-mod healthy;
+mod groups;
 mod incident;
 mod invitation_form;
 mod lists;
@@ -37,6 +37,8 @@ mod overview;
 mod own_health;
 mod probe;
 mod probe_editor;
+mod probe_state;
+mod probe_table;
 pub mod public;
 mod receiver_form;
 mod recent;
@@ -49,7 +51,6 @@ pub mod surroundings;
 #[cfg(test)]
 mod tests;
 mod times;
-mod trends;
 mod trial;
 mod troubled;
 mod uptime_report;
@@ -66,26 +67,24 @@ pub use findings::Overview;
 pub use fleet::{Fleet, fleet};
 pub use gameday::{gameday, gameday_report};
 pub use gameday_start::plan_notes;
-pub use healthy::{Group, TRENDS_MAX};
+pub use groups::{FEW_PROBES, Group};
 pub use incident::{Incident, Link, incident};
 pub use invitation_form::new_invitation;
 pub use lists::table::contains_words;
-pub use lists::{
-    PROBES_PER_PAGE, ProbeList, ProbeRow, ProbeState, confined_advice, drills, gamedays, incidents,
-    probes, slos, zones, zones_sentence,
-};
+pub use lists::{confined_advice, drills, gamedays, incidents, slos, zones, zones_sentence};
 pub use login::{Login, login};
 pub use maintenance_form::new_maintenance;
 pub use overview::overview;
 pub use probe::{ProbePage, RANGES, TargetUptime, probe, shown_targets};
 pub use probe_editor::{ProbeEditor, ProbeSource, edit_probe, new_probe};
+pub use probe_state::ProbeState;
+pub use probe_table::{PROBES_PER_PAGE, ProbeRow, ProbeTable};
 pub use receiver_form::new_receiver;
 pub use recording::recording;
 pub use search::{Grouping, Search};
 pub use shell::{Site, Tone, message};
 pub use slo::{SloPage, slo, slo_report};
 pub use times::Zone;
-pub use trends::{FEW_PROBES, Trend};
 pub use trial::trial_result;
 pub use uptime_report::uptime_report;
 
@@ -94,6 +93,7 @@ pub const STYLE: &str = concat!(
     include_str!("style.css"),
     include_str!("charts.css"),
     include_str!("site.css"),
+    include_str!("dashboard.css"),
     include_str!("drills.css"),
     include_str!("print.css")
 );

@@ -1,14 +1,12 @@
 //! Drawings that several pages use. Their positions are percentages, so shapes stretch with the
 //! page while text keeps its size.
 
-use jiff::Timestamp;
 use maud::{Markup, html};
 use probity_api::{Outcomes, Voter};
 use probity_proto::reason::Class;
-use probity_proto::text::{printable, shorten};
+use probity_proto::text::printable;
 
 use crate::shell::Site;
-use crate::times::Now;
 use crate::words::text;
 
 /// Renders a sentence as HTML. Text between backticks becomes code.
@@ -122,110 +120,6 @@ pub(crate) fn runs_by_prober(site: &Site, voters: &[Voter]) -> Markup {
     }
 }
 
-/// Something with a beginning and an end on a time axis.
-pub(crate) struct Bar {
-    pub(crate) from: Timestamp,
-    pub(crate) to: Timestamp,
-    /// The bar's CSS class: `down` for an outage or an urgent alert, `path` for another alert,
-    /// `plan` for a maintenance, or `made` for a game day.
-    pub(crate) class: &'static str,
-    pub(crate) name: String,
-}
-
-const HOUR_S: i64 = 3_600;
-/// How far back the timeline of recent events goes.
-pub(crate) const HORIZON_S: i64 = 12 * HOUR_S;
-
-/// The distances between the labels of a shorter timeline.
-const TICKS_S: [i64; 6] = [60, 120, 300, 600, 1_800, HOUR_S];
-
-/// The vertical space for each bar on the timeline of recent events, in pixels.
-const ROW: usize = 17;
-/// Maximum number of characters in the label of a bar.
-const NAME_MAX: usize = 32;
-
-/// Draws a timeline of the last 12 hours, or of the time since the first probe or event.
-///
-/// - `watched_since` is when the first probe was created. The line before it is dotted.
-/// - `bars` are the problems, maintenances and game days. Each bar gets its own line.
-/// - `changes` are the times of changes, such as deployments. They appear as small triangles.
-pub(crate) fn horizon(
-    now: Now<'_>,
-    watched_since: Timestamp,
-    bars: &[Bar],
-    changes: &[Timestamp],
-) -> Markup {
-    let times = bars.iter().map(|bar| bar.from).chain(changes.iter().copied());
-    let oldest = times.fold(watched_since, Timestamp::min);
-    let length_s = (now.at.as_second() - oldest.as_second()).clamp(1, HORIZON_S);
-    let start = now.at.as_second() - length_s;
-    let x = |at: Timestamp| {
-        ((at.as_second() - start) as f64 / length_s as f64 * 100.0).clamp(0.0, 100.0)
-    };
-    let mut height = 0;
-    let drawn: Vec<_> = bars.iter().map(|b| draw(b, x(b.from), x(b.to), &mut height)).collect();
-    let offset_s = i64::from(now.local(now.at).offset().seconds());
-    let step_s = TICKS_S.into_iter().find(|step_s| 6 * step_s >= length_s).unwrap_or(2 * HOUR_S);
-    let first_tick = ((start + offset_s) / step_s + 1) * step_s - offset_s;
-    // No label may collide with "now" or the edge.
-    let room = start + length_s / 16 + 1..now.at.as_second() - length_s / 7;
-    let ticks = (0..6).map(|i| first_tick + i * step_s).filter(|at| room.contains(at));
-    let names: Vec<&str> = bars.iter().map(|bar| bar.name.as_str()).collect();
-    let period = match watched_since.as_second() > now.at.as_second() - HORIZON_S {
-        true => format!("Since {}", now.format(watched_since, "%R")),
-        false => "The last 12 hours".to_owned(),
-    };
-    let label = match names.is_empty() {
-        true => format!("{period}: nothing happened"),
-        false => format!("{period}: {}", names.join(", ")),
-    };
-    let watched_from = format!("{:.2}%", x(watched_since));
-    html! {
-        figure.horizon {
-            svg.words height=(height + 24) role="img" aria-label=(label) {
-                line.m x2=(watched_from) y1=(height) y2=(height) {}
-                line.g x1=(watched_from) x2="100%" y1=(height) y2=(height) {}
-                @for bar in drawn { (bar) }
-                @for at in changes {
-                    svg.dep x=(format!("{:.2}%", x(*at))) y=(height) width="1" height="8" {
-                        path d="M0 0l4 7h-8z" {}
-                    }
-                }
-                @for at in ticks {
-                    @let at = Timestamp::from_second(at).unwrap_or_default();
-                    text x=(format!("{:.1}%", x(at))) y=(height + 21) text-anchor="middle" {
-                        (now.format(at, "%R").to_string())
-                    }
-                }
-                text x="100%" y=(height + 21) text-anchor="end" { "now" }
-            }
-        }
-    }
-}
-
-/// Draws a bar between `from` and `to`, which are percentages of the axis width. The bar's name is
-/// written on the side with more room, or above a long bar. Moves `y` below the bar.
-fn draw(bar: &Bar, from: f64, to: f64, y: &mut usize) -> Markup {
-    const WIDTH_MIN: f64 = 0.4;
-    let width = (to - from).max(WIDTH_MIN);
-    let from = from.min(100.0 - width);
-    let (at, dx, anchor, rows) = match (from < 45.0, from + width < 55.0) {
-        (true, true) => (from + width, "6", "start", 1),
-        (true, false) => (from, "0", "start", 2),
-        (false, _) => (from, "-6", "end", 1),
-    };
-    let name_y = *y + 12;
-    *y += rows * ROW;
-    let (top, height) = if bar.class == "path" { (*y - 11, 5) } else { (*y - 14, 10) };
-    html! {
-        rect class=(format!("h {}", bar.class)) x=(format!("{from:.2}%")) y=(top)
-            width=(format!("{width:.2}%")) height=(height) {}
-        text x=(format!("{at:.2}%")) dx=(dx) y=(name_y) text-anchor=(anchor) {
-            (shorten(&bar.name, NAME_MAX))
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -250,22 +144,5 @@ mod tests {
         assert_eq!(drawn.matches("v-14").count(), 3);
         assert_eq!(drawn.matches("v-5").count(), 25, "missed runs are gaps");
         assert!(drawn.contains("M982 15v-14"), "the newest run is at the right end: {drawn}");
-    }
-
-    #[test]
-    fn horizon_has_a_row_for_each_event_and_a_name_beside_it() {
-        let at = Timestamp::from_second(1_798_013_304).expect("a time");
-        let now = Now { at, zone: &Default::default() };
-        let from = Timestamp::from_second(now.at.as_second() - 6 * HOUR_S).expect("a time");
-        let bar = Bar { from, to: at, class: "down", name: "shop <b>".to_owned() };
-        let drawn = horizon(now, Timestamp::UNIX_EPOCH, &[bar], &[from]).into_string();
-        assert!(drawn.contains("x=\"50.00%\"") && drawn.contains("width=\"50.00%\""), "{drawn}");
-        assert!(drawn.contains("shop &lt;b&gt;"), "{drawn}");
-        let whole = Bar { from, to: at, class: "down", name: "shop".to_owned() };
-        let drawn = horizon(now, from, &[whole], &[]).into_string();
-        assert!(drawn.contains("width=\"100.00%\""), "it begins with the probe: {drawn}");
-        let just_now = Bar { from: at, to: at, class: "down", name: "shop".to_owned() };
-        let drawn = horizon(now, from, &[just_now], &[]).into_string();
-        assert!(drawn.contains("x=\"99.60%\"") && drawn.contains("width=\"0.40%\""), "{drawn}");
     }
 }

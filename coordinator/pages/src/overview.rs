@@ -1,50 +1,44 @@
-//! The overview, which is the first page. It shows whether anything needs a person.
+//! The overview, which is the first page. It has a banner, and the table of all probes.
 
 use maud::{Markup, html};
 use probity_api::{Metadata, Object, Problem, Status, Verdict};
 
 use crate::attention::{down_word, is_job, outage};
-use crate::controls::add_probe_link;
+use crate::coverage::coverage;
+use crate::fields::result_area;
 use crate::findings::{Condition, Findings, Firing, Overview};
-use crate::healthy::{TRENDS_MAX, healthy};
+use crate::groups::{FEW_PROBES, groups};
 use crate::marks::with_commands;
 use crate::own_health::{BLIND, NOT_LIVE, blindness, silent_coordinators};
-use crate::recent::{last_hours, what_changed};
+use crate::probe_state::ProbeState;
+use crate::probe_table::probe_table;
+use crate::recent::what_changed;
+use crate::search::Grouping;
 use crate::shell::{Head, Section, Site, Tone, document};
 use crate::times::{Now, moment};
-use crate::trends::{FEW_PROBES, coverage};
-use crate::troubled::{not_paging, paused};
-use crate::urgent::{actions, needs_you};
-use crate::words::{capitalized, count, names, names_of, text, thousands};
+use crate::urgent::{actions, open_incidents};
+use crate::words::{count, names, names_of, text, thousands};
 
 /// Builds the overview, which is the home page of the dashboard.
 pub fn overview(site: &Site, view: &Overview) -> String {
     let (now, found) = (site.now(), Findings::of(view));
     let mut remarks = remarks(site, view);
-    let Status { unnotified_probes, differing_files, .. } = &site.status;
-    remarks.extend(unnotified_probes.iter().chain(differing_files).map(String::as_str));
-    let is_few = view.total <= FEW_PROBES && !view.trends.is_empty();
+    remarks.extend(site.status.differing_files.iter().map(String::as_str));
     let main = html! {
+        (result_area("result"))
         (crate::demo::game_day_panel(site, &view.game_days))
-        (last_hours(now, view))
-        (needs_you(site, &found))
-        (not_paging(site, view, &found))
-        (paused(now, &found))
+        (probe_table(site, &view.table, &view.search))
+        (open_incidents(now, &found))
         @if !remarks.is_empty() {
             section {
-                h2 { "To be repaired" }
+                h2 { "Warnings" }
                 ul.ev { @for remark in remarks { li { (with_commands(remark)) } } }
             }
         }
-        div.few[is_few].cols[!is_few && view.up() <= TRENDS_MAX] {
-            @if view.up() == 0 { div {} } @else {
-                (healthy(site, view.up(), &view.groups, &view.trends, &view.search))
-            }
-            @if is_few && view.up() == view.total {
-                (coverage(&view.trends, &view.game_days, site))
-            }
-            (what_changed(now, view))
+        @if view.total > FEW_PROBES || view.search.by != Grouping::Namespace {
+            (groups(site, &view.groups, &view.search))
         }
+        div.half { (what_changed(now, view)) (coverage(site, view)) }
     };
     document(site, &head(site, view, &found), &main)
 }
@@ -72,7 +66,7 @@ pub(crate) fn head(site: &Site, view: &Overview, found: &Findings<'_>) -> Head {
         (None, [one]) => (one.handling().tone(), one.title(), one.sentence(now)),
         (None, [first, ..]) => {
             let title = format!("{} are failing", subjects(&named));
-            (first.handling().tone(), title.clone(), format!("{}.", capitalized(&title)))
+            (first.handling().tone(), title.clone(), format!("{title}."))
         }
     };
     let mut head = Head::new(Section::Overview, tone, &title, sentence);
@@ -85,8 +79,6 @@ pub(crate) fn head(site: &Site, view: &Overview, found: &Findings<'_>) -> Head {
     };
     if let Some(first) = named.first() {
         head.actions = actions(&site.may, first, found.urgent.len() > 1);
-    } else if view.total <= FEW_PROBES {
-        head.actions = add_probe_link(&site.may);
     }
     head
 }
@@ -109,7 +101,7 @@ fn split<'a>(found: &'a Findings<'_>) -> (Incidents<'a>, Incidents<'a>) {
 }
 
 fn subjects(incidents: &[&Firing<'_>]) -> String {
-    let subjects: Vec<String> = incidents.iter().map(|firing| firing.subject()).collect();
+    let subjects: Vec<String> = incidents.iter().map(|firing| firing.shown_name()).collect();
     names(subjects.iter().map(String::as_str))
 }
 
@@ -123,7 +115,7 @@ fn handling(now: Now<'_>, named: &[&Firing<'_>]) -> Markup {
                 @if one.condition() == Condition::Recovered {
                     "Its alert fires until the failures have left the alert’s window. "
                 } @else {
-                    (one.handling().sentence(now)) " "
+                    (one.handling().first_delivery(now)) (one.handling().sentence(now)) " "
                 }
                 @match &one.also_failing()[..] {
                     [] => {}
@@ -147,11 +139,11 @@ fn besides(rest: &[&Firing<'_>]) -> Markup {
     html! {
         @match &open[..] {
             [] => {}
-            [one] => { "An alert also fires for " (one.subject()) ". " }
+            [one] => { "An alert also fires for " (one.shown_name()) ". " }
             several => { "Alerts also fire for " (subjects(several)) ". " }
         }
         @if !recovered.is_empty() {
-            (capitalized(&subjects(&recovered)))
+            (subjects(&recovered))
             @if recovered.len() == 1 { " has" } @else { " have" } " recovered. "
         }
     }
@@ -180,7 +172,7 @@ fn calm(now: Now<'_>, view: &Overview, found: &Findings<'_>) -> (Tone, String, S
         }
         ([_, ..], ..) => {
             let title = format!("{} are down", names_of(&down, view.down));
-            say(Tone::Finding, &title, format!("{}.", capitalized(&title)))
+            say(Tone::Finding, &title, format!("{title}."))
         }
         (_, [ticket], _) => say(Tone::Finding, "a finding", ticket.sentence(now)),
         (_, [_, _, ..], _) => {
@@ -193,6 +185,10 @@ fn calm(now: Now<'_>, view: &Overview, found: &Findings<'_>) -> (Tone, String, S
             let count = unknown.len() + found.probes_more;
             let who = names_of(&unknown, count);
             let verb = if count == 1 { "is" } else { "are" };
+            let mut states = found.probes.iter().map(|probe| ProbeState::of(&probe.status));
+            if found.probes_more == 0 && states.all(|state| state == ProbeState::Pending) {
+                return say(Tone::Fine, "pending", format!("{who} {verb} pending."));
+            }
             let title = format!("{who} unknown");
             say(Tone::Finding, &title, format!("It is not known whether {who} {verb} up."))
         }
@@ -221,10 +217,12 @@ fn without_probes(view: &Overview) -> (Tone, String, String) {
 
 fn all_up(view: &Overview, words: &str) -> String {
     let healthy = view.up();
-    let mut first = view.groups.values().flat_map(|group| &group.first);
-    match (healthy, first.next()) {
+    let row = view.table.rows.iter().find(|row| row.state == ProbeState::Up);
+    let first = view.groups.values().find_map(|group| group.first.first());
+    let name = row.map(|row| row.metadata.shown_name()).or(first.map(|(_, name)| name.as_str()));
+    match (healthy, name) {
         (0, _) => "Every probe is paused.".to_owned(),
-        (1, Some((_, name))) => format!("{} is up.", capitalized(&text(name))),
+        (1, Some(name)) => format!("{} is up.", text(name)),
         (all, _) if words.is_empty() => format!("All {} are up.", count(all as u64, "probe")),
         (all, _) => format!("All {} that match “{words}” are up.", count(all as u64, "probe")),
     }
@@ -256,7 +254,7 @@ fn more(site: &Site, view: &Overview, found: &Findings<'_>) -> Markup {
             @if site.status.checks.blind > 0 { "known to be " } "up. "
         }
         @if healthy > 0 && !found.paused.is_empty() {
-            "Paused: " (names(found.paused.iter().map(|probe| probe.metadata.name.as_str()))) ". "
+            "Paused: " (names(found.paused.iter().map(|probe| probe.metadata.shown_name()))) ". "
         }
         @if found.elsewhere > 0 {
             a href="/" { (count(found.elsewhere as u64, "urgent alert")) } " outside this search."

@@ -166,7 +166,7 @@ fn head(site: &Site, view: &ProbePage) -> Head {
     let is_waiting = probe.verdict == Verdict::Up || probe.last_reason.is_none();
     let sentence = job::last_report(&name, probe, now).filter(|_| is_waiting).unwrap_or(sentence);
     let title = format!("{name} is {state}");
-    let mut head = Head::new(Section::Probes, tone, &title, capitalized(&sentence));
+    let mut head = Head::new(Section::Overview, tone, &title, capitalized(&sentence));
     head.more = html! {
         @if let (Some((_, run)), Verdict::Down) = (newest_bad(probe.checks()), &probe.verdict) {
             @let (step, what) = failure(&probe.kind, run);

@@ -65,7 +65,7 @@ impl ProbeSource {
 /// Builds the page that adds a probe.
 pub fn new_probe(site: &Site, choices: &Choices) -> String {
     let sentence = "New probe".to_owned();
-    let mut head = Head::new(Section::Probes, Tone::Fine, "add a probe", sentence);
+    let mut head = Head::new(Section::Overview, Tone::Fine, "new probe", sentence);
     head.is_still = true;
     head.more = html! { "Probity looks at it a few times, and proposes a probe." };
     if site.may.edit.is_empty() {
@@ -92,7 +92,7 @@ pub fn new_probe(site: &Site, choices: &Choices) -> String {
 pub fn edit_probe(site: &Site, editor: &ProbeEditor) -> String {
     let Metadata { namespace, name, .. } = &editor.metadata;
     let mut head = Head::new(
-        Section::Probes,
+        Section::Overview,
         Tone::Fine,
         &format!("edit {name}"),
         format!("Settings of {}", text(editor.metadata.shown_name())),

@@ -6,7 +6,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 /// The bytes that a search's address encodes.
 const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
 
-/// How the healthy probes are grouped.
+/// How the probes are grouped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Grouping {
     /// Groups probes by namespace.
@@ -50,7 +50,7 @@ impl Grouping {
 pub struct Search {
     /// The words, as the person wrote them.
     pub words: String,
-    /// How the healthy probes are grouped.
+    /// How the probes are grouped.
     pub by: Grouping,
 }
 
@@ -58,7 +58,6 @@ impl Search {
     /// The address at which the probes of one group are listed.
     pub(crate) fn path_of_group(&self, name: &str) -> String {
         let word = match self.by {
-            _ if name.is_empty() => String::new(),
             Grouping::Namespace => format!("{name}/"),
             // The label can be `service` or `app`.
             Grouping::Service => format!("={name}"),
@@ -69,7 +68,7 @@ impl Search {
             }
         };
         let words = format!("{} {word}", self.words).trim().to_owned();
-        format!("/probes{}", &Search { words, by: self.by }.path()[1..])
+        Search { words, by: self.by }.path()
     }
 
     /// The address of the overview with this search.

@@ -90,7 +90,6 @@ impl Tone {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Section {
     Overview,
-    Probes,
     Slos,
     Incidents,
     Alerting,
@@ -99,9 +98,8 @@ pub(crate) enum Section {
     Fleet,
 }
 
-const SECTIONS: [(Section, &str, &str); 8] = [
+const SECTIONS: [(Section, &str, &str); 7] = [
     (Section::Overview, "/", "Overview"),
-    (Section::Probes, "/probes", "Probes"),
     (Section::Slos, "/slos", "SLOs"),
     (Section::Incidents, "/incidents", "Incidents"),
     (Section::Alerting, "/alerting", "Alerting"),
@@ -221,7 +219,7 @@ fn header(site: &Site, head: &Head) -> Markup {
         .into_iter()
         .filter(|(section, ..)| *section != Section::Fleet || site.shows_fleet());
     html! {
-        header {
+        header.site {
             nav aria-label="Pages" {
                 (brand())
                 button.menu popovertarget="menu" { "Menu" }
@@ -242,9 +240,11 @@ fn header(site: &Site, head: &Head) -> Markup {
             p.stale #stale role="status" {
                 b { "Not live since " (time) "." } " This is what was true then."
             }
-            h1 { (head.sentence) }
-            p.more { (head.more) }
-            (head.actions)
+            div.banner {
+                div.headline { h1 { (head.sentence) } }
+                p.more { (head.more) }
+                div.actions { (head.actions) }
+            }
         }
     }
 }
@@ -285,9 +285,6 @@ fn footer(site: &Site) -> Markup {
 fn patterns() -> Markup {
     html! {
         svg.defs width="0" height="0" aria-hidden="true" {
-            pattern #dots width="3" height="3" patternUnits="userSpaceOnUse" {
-                rect width="2" height="2" {}
-            }
             pattern #hatch width="6" height="6" patternUnits="userSpaceOnUse"
                 patternTransform="rotate(45)" { path.hatch d="M0 0v6" {} }
         }

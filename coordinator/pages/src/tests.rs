@@ -3,6 +3,7 @@
 
 mod charts;
 mod drill_map;
+mod probe_rows;
 mod samples;
 mod site;
 mod slos;
@@ -56,8 +57,8 @@ fn overview_is_calm_while_nobody_is_needed() {
                  probes.yaml. probity explain probe shows what they can contain.";
     check(&[], &[], ["ok", "no probes", apply]);
     check(&[UP], &[], ["ok", "all up", "All 4 probes are up."]);
-    check(&[(1, "up")], &[], ["ok", "all up", "Web-0 is up."]);
-    let down = "Checkout has been down for 8 min in all 2 zones. Nobody was paged. 4 of 5 probes \
+    check(&[(1, "up")], &[], ["ok", "all up", "web-0 is up."]);
+    let down = "checkout has been down for 8 min in all 2 zones. Nobody was paged. 4 of 5 probes \
                 are up.";
     check(&[UP, DOWN], &[], ["warn", "checkout is down", down]);
     let unknown = "It is not known whether checkout is up. 4 of 5 probes are up.";
@@ -69,7 +70,7 @@ fn overview_is_calm_while_nobody_is_needed() {
 #[test]
 fn overview_is_red_until_somebody_takes_care() {
     let page = alert("probe:checkout/down", "page");
-    let red = "Checkout has been down for 8 min in all 2 zones. Nobody has acknowledged it. 4 of \
+    let red = "checkout has been down for 8 min in all 2 zones. Nobody has acknowledged it. 4 of \
                5 probes are up.";
     check(&[UP, DOWN], &[&page], ["bad", "checkout is failing", red]);
     let mut taken = page.clone();
@@ -83,11 +84,11 @@ fn head_names_the_probe_that_is_down_before_older_alerts() {
     let (down, mut older) = (alert("probe:checkout/down", "page"), alert("search/page-1h", "page"));
     older["status"]["incident"] = json!(3);
     older["status"]["since"] = json!("2026-12-23T02:00:00Z");
-    let both = "Checkout and search are failing. 0 of these 2 incidents are acknowledged. 4 of 5 \
+    let both = "checkout and search are failing. 0 of these 2 incidents are acknowledged. 4 of 5 \
                 probes are up.";
     check(&[UP, DOWN], &[&older, &down], ["bad", "checkout and search are failing", both]);
     older["status"]["outage"] = Value::Null;
-    let outage = "Checkout has been down for 8 min in all 2 zones. Nobody has acknowledged it. An \
+    let outage = "checkout has been down for 8 min in all 2 zones. Nobody has acknowledged it. An \
                   alert also fires for search. 4 of 5 probes are up.";
     check(&[UP, DOWN], &[&older, &down], ["bad", "checkout is failing", outage]);
 }
@@ -135,14 +136,6 @@ fn overview_repeats_only_the_problems_that_it_does_not_show() {
 }
 
 #[test]
-fn overview_says_that_no_alert_covers_a_probe() {
-    let mut shown = view(&[DOWN], &[]);
-    assert!(!overview(&site(), &shown).contains("no alert covers it"));
-    shown.unnotified.insert(("shop".to_owned(), "checkout".to_owned()));
-    assert!(overview(&site(), &shown).contains("no alert covers it"));
-}
-
-#[test]
 fn page_without_a_quorum_says_since_when() {
     let site = Site { is_live: false, ..site() };
     let page = overview(&site, &view(&[(4, "up")], &[]));
@@ -169,7 +162,7 @@ fn incident_answers_the_questions_of_a_person_on_call() {
         [
             "bad",
             "checkout is down",
-            "Checkout has been down for 8 min in all 2 zones.",
+            "checkout has been down for 8 min in all 2 zones.",
             "HTTP 502 now; failing since 03:04:00. Nobody has acknowledged it.",
         ]
     );
@@ -192,13 +185,13 @@ fn incident_that_no_longer_fires_does_not_claim_an_outage() {
             "cooling down",
             "recovered",
             None,
-            "Checkout recovered at 03:06, after failing for 2 min.",
+            "checkout recovered at 03:06, after failing for 2 min.",
         ),
         (
             "resolved",
             "ended",
             Some("2026-12-23T03:10:00Z"),
-            "Checkout failed for 2 min, until 03:06.",
+            "checkout failed for 2 min, until 03:06.",
         ),
     ] {
         let mut whole = samples::whole();
@@ -261,7 +254,7 @@ fn pages_for(site: Site, change: impl Fn(&mut Value)) -> Vec<(&'static str, Stri
         total: 2,
         down: 1,
         troubled: vec![of(troubled.clone())],
-        trends: vec![samples::trend(text)],
+        table: samples::table(vec![samples::row(&troubled, ProbeState::Down)]),
         groups: [(text.to_owned(), group)].into(),
         alerts: of(list(&firing)),
         slos: of(list(&budget)),
@@ -331,14 +324,6 @@ fn viewer_gets_no_control_that_would_be_refused() {
 }
 
 #[test]
-fn new_system_shows_no_good_hours_before_its_first_probe() {
-    let watched_since = Some("2026-12-23T03:00:00Z".parse().expect("a time"));
-    let page = overview(&site(), &Overview { watched_since, ..view(&[UP], &[]) });
-    assert!(page.contains("<line class=\"g\" x1=\"0.00%\""), "{page}");
-    assert!(page.contains("aria-label=\"Since 03:00: nothing happened\""), "{page}");
-}
-
-#[test]
 fn hostile_text_does_nothing() {
     const HOSTILE: &str =
         "\"'></title><script>alert(1)</script><img src=x onerror=alert(1)>\u{202e}\u{1b}[2J&lt;";
@@ -369,7 +354,7 @@ fn hostile_text_does_nothing() {
 fn one_host_shows_its_fleet_only_if_a_prober_is_missing() {
     for (is_one_host, alive, is_shown) in [(true, 3, false), (true, 2, true), (false, 3, true)] {
         let status = of(json!({"probers": {"total": 3, "alive": alive}}));
-        let page = overview(&Site { status, is_one_host, ..site() }, &view(&[UP], &[]));
+        let page = overview(&Site { status, is_one_host, ..site() }, &view(&[(9, "up")], &[]));
         assert_eq!(page.contains("/fleet"), is_shown, "{page}");
         assert_eq!(page.contains("probers healthy"), is_shown, "{page}");
         assert_eq!(page.contains("by=zone"), !is_one_host, "{page}");

@@ -14,7 +14,7 @@ const OUTAGES_SHOWN: usize = 1_000;
 /// Builds the report. `namespace` is the filter that gave it, and can be empty.
 pub fn uptime_report(site: &Site, report: &UptimeReport, namespace: &str) -> String {
     let title = format!("Uptime in {}", report.month);
-    let mut head = Head::new(Section::Probes, Tone::Fine, &title, report.summary());
+    let mut head = Head::new(Section::Overview, Tone::Fine, &title, report.summary());
     let zone = report.time_zone.replace('+', "%2B");
     let query = |month: &str| format!("?month={month}&namespace={namespace}&timeZone={zone}");
     let neighbour = |months: i32| {

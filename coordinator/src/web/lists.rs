@@ -1,4 +1,4 @@
-//! Serves the list pages (probes, SLOs, incidents, game days and drills), the fleet page, and the
+//! Serves the list pages (zones, SLOs, incidents, game days and drills), the fleet page, and the
 //! editor for an incident's news.
 
 use axum::Router;
@@ -7,7 +7,7 @@ use axum::routing::get;
 use probity_api::ErrorCode;
 use probity_coordinator_api as api;
 use probity_coordinator_api::zones::TableQuery;
-use probity_pages::{Fleet, ProbeList};
+use probity_pages::Fleet;
 use serde::Deserialize;
 
 use super::forms::choices;
@@ -17,7 +17,6 @@ use crate::status_page;
 
 pub(super) fn router() -> Router<Shared> {
     Router::new()
-        .route("/probes", get(probes))
         .route("/zones", get(zones))
         .route("/slos", get(slos))
         .route("/incidents", get(incidents))
@@ -34,13 +33,6 @@ struct Filter {
     q: String,
     page: usize,
 }
-
-page!(probes(reader, Query(filter) => Query<Filter>) {
-    let alerts = reader.all().await?;
-    let _slot = api::slot(&reader.scope).await?;
-    let list = api::probe_list(&reader.shared.node, &reader.scope, filter.q, filter.page).await?;
-    Ok(probity_pages::probes(&reader.site, &ProbeList { alerts, ..list }))
-});
 
 page!(zones(reader, Query(filter) => Query<Filter>) {
     let alerts = reader.all().await?;

@@ -1,8 +1,6 @@
 //! Serves the web pages. Each page is made of a few answers of the read API, which
 //! [`probity_pages`] turns into HTML.
 
-use std::collections::BTreeSet;
-
 use axum::Router;
 use axum::extract::{Path, Query};
 use axum::routing::get;
@@ -10,7 +8,9 @@ use probity_api::{Object, Probe, Slo, SloUnit};
 use probity_coordinator_api as api;
 use probity_coordinator_api::history::Period;
 use probity_coordinator_api::slos::compliance::{self, Asked};
-use probity_pages::{FEW_PROBES, Grouping, Incident, Link, Overview, ProbePage, Search, SloPage};
+use probity_pages::{
+    FEW_PROBES, Grouping, Incident, Link, Overview, ProbePage, ProbeState, Search, SloPage,
+};
 use serde::Deserialize;
 
 use super::past::{BUCKET_S, HOUR_S, RangeQuery, period_between};
@@ -22,6 +22,7 @@ use crate::notify::links::Links;
 pub(super) fn router() -> Router<Shared> {
     Router::new()
         .route("/", get(overview))
+        .route("/probes", get(overview))
         .route("/probes/{namespace}/{name}", get(probe))
         .route("/slos/report", get(slo_report))
         .route("/slos/{namespace}/{name}", get(slo))
@@ -35,13 +36,15 @@ pub(super) fn router() -> Router<Shared> {
 struct SearchQuery {
     q: String,
     by: String,
+    status: String,
+    page: usize,
 }
 
 /// The overview shows the runs of each target only for probes with at most this many targets.
 const TARGETS_IN_DETAIL: usize = 50;
 
 /// Reads the probes for the overview page. If more than `FEW_PROBES` probes are all in one
-/// namespace, the default grouping would give one long list. So they are then grouped by service,
+/// namespace, the default grouping would give one group. So they are then grouped by service,
 /// unless the viewer has chosen a grouping.
 async fn read_wall(reader: &Reader, asked: &SearchQuery) -> Result<(Search, api::Wall), Problem> {
     let (node, scope) = (&reader.shared.node, &reader.scope);
@@ -60,31 +63,23 @@ async fn read_wall(reader: &Reader, asked: &SearchQuery) -> Result<(Search, api:
 
 page!(overview(reader, Query(asked) => Query<SearchQuery>) {
     let (search, found) = read_wall(&reader, &asked).await?;
-    let (mut troubled, mut unnotified) = (Vec::new(), BTreeSet::new());
-    for api::Troubled { namespace, name, checks, is_unnotified, .. } in &found.troubled {
+    let mut troubled = Vec::new();
+    for api::Troubled { namespace, name, checks, .. } in &found.troubled {
         let query = if *checks > TARGETS_IN_DETAIL { "checks=false" } else { "" };
         // A probe that was deleted meanwhile is left out.
         troubled.extend(reader.one(namespace, name, query).await.ok());
-        if *is_unnotified {
-            unnotified.insert((namespace.clone(), name.clone()));
-        }
     }
-    let api::Wall { total, down, troubled_more, groups, trends, windows, watched_since, .. } =
-        found;
+    let api::Wall { total, down, troubled_more, groups, ranked, .. } = found;
     let mut changes = reader.list("limit=50").await?;
     let scope = reader.scope.clone();
     let edits = reader.shared.node.query(move |state, _| api::probe_edits(state, &scope));
     changes.items.extend(edits.await?);
-    Ok(probity_pages::overview(&reader.site, &Overview {
-        trends: reader.trends(trends, search.by, watched_since).await?,
-        windows,
-        watched_since,
+    let mut view = Overview {
         search,
         total,
         down,
         troubled,
         troubled_more,
-        unnotified,
         groups,
         alerts: reader.list("").await?,
         slos: reader.list("").await?,
@@ -92,7 +87,15 @@ page!(overview(reader, Query(asked) => Query<SearchQuery>) {
         game_days: reader.list("limit=20").await?,
         changes,
         maintenances: reader.list("").await?,
-    }))
+        ..Overview::default()
+    };
+    let status = ProbeState::parse(&asked.status);
+    let query = api::RowQuery { status, page: asked.page, alerting: view.alerting_probes() };
+    let slot = api::slot(&reader.scope).await?;
+    view.table = api::probe_list(&reader.shared.node, ranked, query).await?;
+    drop(slot);
+    reader.add_uptimes(&mut view.table.rows).await?;
+    Ok(probity_pages::overview(&reader.site, &view))
 });
 
 page!(probe(

@@ -6,27 +6,24 @@
 
 use std::collections::BTreeMap;
 
-use jiff::Timestamp;
 use probity_api::{History, Probe};
 use probity_coordinator_api::histories;
 use probity_coordinator_api::history::{HistoryOf, Period};
-use probity_coordinator_api::{self as api, spending, surroundings};
-use probity_coordinator_node::dates;
-use probity_core::admission::Change;
-use probity_core::alerting::reach::{self, Answers};
+use probity_coordinator_api::{self as api, Scope, spending, surroundings};
+use probity_coordinator_node::{Node, dates};
 use probity_core::history::Tier;
-use probity_core::{State, checks, resource_key, slo};
 use probity_pages::surroundings::{Spending, Surroundings};
-use probity_pages::{FEW_PROBES, Grouping, RANGES, TargetUptime, Trend, shown_targets};
+use probity_pages::{ProbeRow, RANGES, TargetUptime, shown_targets};
 use probity_proto::check::CheckName;
-use probity_proto::severity::is_urgent;
 use probity_proto::v1::EpisodeRecord;
-use probity_proto::{ResourceKind, lower};
 use serde::Deserialize;
+use tokio::time::Instant;
 
 use super::reader::Reader;
-use super::viewers::Problem;
+use super::viewers::{ProbeKeys, Problem, Uptimes};
 
+/// The overview waits for its uptimes if the cluster has at most this many checks.
+const UPTIMES_AT_ONCE_MAX: usize = 16;
 pub(super) const HOUR_S: i64 = 3_600;
 /// The shortest step of a history.
 pub(super) const BUCKET_S: i64 = Tier::MINUTES.width_us / 1_000_000;
@@ -165,90 +162,35 @@ impl Reader {
         Ok(steps)
     }
 
-    /// Adds the last day's history to each of `probes`. The caller sets only each probe's
-    /// namespace, name and group names.
-    pub(super) async fn trends(
-        &self,
-        mut probes: Vec<Trend>,
-        by: Grouping,
-        watched_since: Option<Timestamp>,
-    ) -> Result<Vec<Trend>, Problem> {
-        if probes.is_empty() {
-            return Ok(probes);
-        }
-        let (node, _slot) = (&self.shared.node, api::slot(&self.scope).await?);
-        let described = node.query(move |state, _| {
-            probes.iter_mut().for_each(|probe| describe(state, probe));
-            if probes.len() <= FEW_PROBES {
-                let answers = Answers::of(state);
-                probes
-                    .iter_mut()
-                    .for_each(|probe| probe.can_page = can_page(state, probe, &answers));
-            }
-            (probes, state.checks.len())
-        });
-        let (mut probes, checks) = described.await?;
-        // In a large cluster, each probe's history is in different segment files. So use hourly
-        // steps there, whose tier has 1/24 as many files per day.
-        let [since_s, now_s] =
-            [watched_since.unwrap_or_default(), self.site.as_of.time].map(Timestamp::as_second);
-        let step_s = match checks {
-            65.. => HOUR_S,
-            _ if now_s - since_s < 8 * HOUR_S => BUCKET_S,
-            _ => HOUR_S / 4,
+    /// Adds the uptime of 30 days to the rows of the overview. In a larger cluster, that means
+    /// reading many files, so it runs in the background and arrives with a live update.
+    pub(super) async fn add_uptimes(&self, rows: &mut [ProbeRow]) -> Result<(), Problem> {
+        let key = |row: &ProbeRow| (row.metadata.namespace.clone(), row.metadata.name.clone());
+        let probes: ProbeKeys = rows.iter().map(key).collect();
+        let checks = self.shared.node.query(|state, _| state.checks.len()).await?;
+        let read = read_uptimes(self.shared.node.clone(), self.scope.clone(), probes.clone());
+        let uptimes = if checks <= UPTIMES_AT_ONCE_MAX {
+            read.await.unwrap_or_default()
+        } else {
+            self.shared.viewers.uptimes.newest(probes, Instant::now(), read)
         };
-        let length_s = (now_s / step_s - since_s / step_s + 1) * step_s;
-        let period = Period::newest(length_s.min(24 * HOUR_S), step_s);
-        let of = |p: &Trend| HistoryOf {
-            namespace: p.namespace.clone(),
-            probe: p.name.clone(),
-            target: None,
-        };
-        let days = histories(node, probes.iter().map(of).collect(), period).await?;
-        for (probe, history) in probes.iter_mut().zip(days) {
-            for (group, day) in &mut probe.groups {
-                let zone = history.zones.iter().find(|z| by == Grouping::Zone && z.zone == *group);
-                day.clone_from(zone.unwrap_or(&history.total));
-            }
-            probe.day = history.total;
-            probe.is_first_day = length_s < 24 * HOUR_S;
+        for row in rows {
+            row.uptime = uptimes.get(&key(row)).copied();
         }
-        if probes.len() <= FEW_PROBES && probes.iter().any(|probe| !probe.groups.is_empty()) {
-            let period = Period::newest(30 * 24 * HOUR_S, HOUR_S);
-            let months = histories(node, probes.iter().map(of).collect(), period).await?;
-            for (probe, month) in probes.iter_mut().zip(months) {
-                probe.uptime = month.total.uptime(30 * 24);
-            }
-        }
-        Ok(probes)
+        Ok(())
     }
 }
 
-fn can_page(state: &State, probe: &Trend, answers: &Answers) -> bool {
-    let own = state.resources.get(&resource_key(
-        ResourceKind::Probe.name(),
-        &probe.namespace,
-        &probe.name,
-    ));
-    let slos = slo::of_probe(state, &probe.namespace, &probe.name).map(|(slo, _)| slo);
-    slos.chain(own)
-        .flat_map(|resource| reach::of_resource(state, &Change::default(), resource, answers))
-        .filter(|rule| rule.obstacle.is_none())
-        .any(|rule| rule.labels.get("severity").is_some_and(|severity| is_urgent(severity)))
-}
-
-fn describe(state: &State, probe: &mut Trend) {
-    let (namespace, name) = (&probe.namespace, &probe.name);
-    let spent = slo::of_probe(state, namespace, name)
-        .filter_map(|(slo, _)| slo::budget_spent_ppm(state, namespace, &slo.name));
-
-    probe.budget_left = spent.max().map(|ppm| 1.0 - ppm as f64 / 1e6);
-    let first = checks::records_of_probe(state, namespace, name).next();
-    if let Some((kind, target)) =
-        first.and_then(|c| c.spec.as_ref()?.kind.as_ref()).map(lower::describe)
-    {
-        probe.target = if target.contains("://") { target } else { format!("{kind} {target}") };
+/// Leaves out a probe if only some of its targets fit into the read.
+async fn read_uptimes(node: Node, scope: Scope, probes: ProbeKeys) -> Option<Uptimes> {
+    let mut wanted = Vec::new();
+    for (namespace, probe) in &probes {
+        wanted.push(HistoryOf { namespace: namespace.clone(), probe: probe.clone(), target: None });
     }
+    let _slot = api::slot(&scope).await.ok()?;
+    let months = histories(&node, wanted, Period::newest(30 * 24 * HOUR_S, HOUR_S)).await.ok()?;
+    let whole = probes.into_iter().zip(months).filter(|(_, month)| month.targets_left_out == 0);
+    Some(whole.filter_map(|(key, month)| Some((key, month.total.uptime(30 * 24)?))).collect())
 }
 
 #[cfg(test)]

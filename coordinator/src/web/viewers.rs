@@ -1,6 +1,7 @@
 //! Describes the viewer of a web page, and defines the caches that all viewers use. One cache holds
 //! rendered pages, called drawings, so that equal requests need only one rendering.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
 use axum::http::{HeaderMap, StatusCode};
@@ -98,6 +99,11 @@ pub(super) struct Drawing {
     pub(super) event: OnceLock<Packed>,
 }
 
+/// Probes, each as its namespace and its name.
+pub(super) type ProbeKeys = BTreeSet<(String, String)>;
+/// The uptime of each of some probes.
+pub(super) type Uptimes = BTreeMap<(String, String), f64>;
+
 /// The caches and limits that all viewers of one coordinator share.
 #[derive(Debug)]
 pub(super) struct Viewers {
@@ -105,6 +111,8 @@ pub(super) struct Viewers {
     /// A cache of the cluster status that every page shows. It lacks the viewer's settings.
     pub(super) statuses: Memo<Rights, Result<Site, Problem>>,
     pub(super) surveys: Surveys<Rights, Survey>,
+    /// The uptimes for each page of the overview that is open.
+    pub(super) uptimes: Surveys<ProbeKeys, Uptimes>,
     /// A cache for the lists of SLOs and alerts. All probe pages in a namespace need the same
     /// lists. The key is the viewer's access rights and the API path.
     pub(super) lists: Memo<(Rights, String), Result<Page<Item>, Problem>>,
@@ -121,6 +129,7 @@ impl Default for Viewers {
             pages: Memo::default(),
             statuses: Memo::default(),
             surveys: Surveys::default(),
+            uptimes: Surveys::default(),
             lists: Memo::default(),
             streams: Arc::new(Semaphore::new(STREAMS_MAX)),
             drawings: Semaphore::new(DRAWINGS_MAX),

@@ -288,6 +288,17 @@ impl Check {
         self.check.splitn(3, '/').nth(2)
     }
 
+    /// The latest runs of each zone. Empty unless the request had `runs=true`.
+    pub fn timelines(&self) -> &[ZoneTimeline] {
+        self.evaluation.as_ref().and_then(|found| found.zones.as_deref()).unwrap_or_default()
+    }
+
+    /// When the check was down. Empty unless the request had `runs=true`.
+    pub fn failing_periods(&self) -> &[FailingPeriod] {
+        let periods = self.evaluation.as_ref().and_then(|found| found.failing_periods.as_deref());
+        periods.unwrap_or_default()
+    }
+
     /// Whether some probers cannot reach the target, although others can.
     pub fn has_broken_path(&self) -> bool {
         self.findings.iter().any(|finding| finding.what == FindingKind::PathBroken)

@@ -6,8 +6,10 @@
 mod axis;
 mod labels;
 mod plot;
+mod tally;
 
 pub use axis::start_of_data;
 pub(crate) use axis::{Axis, lane, seconds};
 pub(crate) use labels::{Label, labels};
 pub(crate) use plot::{Plot, Shown, bar, pc, readout, round_top, strip};
+pub(crate) use tally::{Level, Tally};

@@ -14,7 +14,7 @@ use crate::words::{between, capitalized, names, text};
 pub(super) fn head(view: &Incident, handling: &Handling<'_>, now: Now<'_>) -> Head {
     let (incident, episode) = (&view.whole.status, &view.episode.status);
     let about = match &view.probe {
-        Some(probe) => text(&probe.metadata.name),
+        Some(probe) => text(probe.metadata.shown_name()),
         None => incident_subject(incident),
     };
     let own = match &view.probe {
@@ -24,7 +24,7 @@ pub(super) fn head(view: &Incident, handling: &Handling<'_>, now: Now<'_>) -> He
         }
     };
     let own = own.or(episode.outage.as_ref());
-    let after = own.and_then(|outage| aftermath(&capitalized(&about), outage, now));
+    let after = own.and_then(|outage| aftermath(&about, outage, now));
     let down = view.probe.as_ref().filter(|probe| {
         view.outage().is_some() && after.is_none() && probe.status.verdict == Verdict::Down
     });

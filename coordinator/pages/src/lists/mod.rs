@@ -1,4 +1,4 @@
-//! The lists of probes, SLOs, incidents, game days and drills.
+//! The lists of zones, SLOs, incidents, game days and drills.
 //!
 //! Like the overview, each list begins with a one-sentence summary, and shows the items with
 //! problems first. Its filter is part of the URL.
@@ -6,7 +6,6 @@
 mod drills;
 mod game_days;
 mod incidents;
-mod probes;
 mod slos;
 pub(crate) mod table;
 mod zones;
@@ -14,6 +13,5 @@ mod zones;
 pub use drills::drills;
 pub use game_days::gamedays;
 pub use incidents::incidents;
-pub use probes::{PROBES_PER_PAGE, ProbeList, ProbeRow, ProbeState, probes};
 pub use slos::slos;
 pub use zones::{confined_advice, zones, zones_sentence};

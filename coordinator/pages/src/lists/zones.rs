@@ -54,7 +54,7 @@ pub fn zones(site: &Site, table: &ZoneTable, alerts: &List<Alert>, words: &str) 
         (0, _) => Tone::Finding,
         _ => tones.fold(Tone::Finding, Tone::max),
     };
-    let head = Head::new(Section::Probes, tone, "zones", zones_sentence(table));
+    let head = Head::new(Section::Overview, tone, "zones", zones_sentence(table));
     let main = html! {
         (filter("checks", words, table.total))
         @if !table.rows.is_empty() {

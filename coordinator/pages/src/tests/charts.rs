@@ -6,7 +6,7 @@ use super::samples::{self, of, site};
 use crate::*;
 
 #[track_caller]
-fn assert_has(page: &str, parts: &[&str]) {
+pub(super) fn assert_has(page: &str, parts: &[&str]) {
     let page = page.replace('\u{a0}', " ");
     for part in parts {
         assert!(page.contains(part), "{part} is not in {page}");
@@ -85,6 +85,11 @@ fn overview_names_the_zone_that_cannot_reach_a_probe() {
     let check = &mut cut_off["status"]["checks"][0];
     check["findings"][0]["what"] = "path_broken".into();
     check["probers"][1]["voice"] = "down".into();
-    let view = Overview { total: 1, troubled: vec![of(cut_off)], ..Overview::default() };
-    assert_has(&overview(&site(), &view), &["Some zones cannot reach search.", "from ams only"]);
+    check["evaluation"]["zones"][1] = samples::timeline("fra", ".....");
+    let table = samples::table(vec![samples::row(&cut_off, ProbeState::Degraded)]);
+    let view = Overview { total: 1, table, troubled: vec![of(cut_off)], ..Overview::default() };
+    assert_has(
+        &overview(&site(), &view),
+        &["Some zones cannot reach search.", "From ams: HTTP 502", ">1 of 2<"],
+    );
 }

@@ -7,7 +7,10 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::surroundings::{Event, EventKind, Spending, Surroundings};
-use crate::{Group, Incident, Namespaces, Overview, Permissions, Site, SloPage, Trend};
+use crate::{
+    Group, Incident, Namespaces, Overview, Permissions, ProbeRow, ProbeState, ProbeTable, Site,
+    SloPage,
+};
 
 const NOW: &str = "2026-12-23T03:12:00Z";
 const BEGAN: &str = "2026-12-23T03:04:00Z";
@@ -126,7 +129,7 @@ pub(super) fn probe(name: &str, verdict: &str) -> Value {
             "at": "2026-12-23T03:11:00Z", "durationSeconds": 0.02, "reason": "status_mismatch",
             "message": "status 502, want 200-299", "peer": "203.0.113.10:443", "traceId": "4bf9",
             "certificateExpiresAt": "2027-02-16T00:00:00Z", "path": "1 10.0.0.1 2ms, 2 *",
-            "httpStatus": 502,
+            "httpStatus": 502, "bodyExcerpt": "pool exhausted",
             "phases": [{"name": "connect", "startSeconds": 0.0, "durationSeconds": 0.0142}],
         });
         json!({
@@ -136,6 +139,9 @@ pub(super) fn probe(name: &str, verdict: &str) -> Value {
             "details": [run],
         })
     };
+    let zones = [timeline("ams", "..xxx"), timeline("fra", "..xxx")];
+    let evaluation =
+        json!({"unit": "zones", "counted": 2, "failing": 2, "needed": 1, "zones": zones});
     json!({"metadata": metadata(name), "status": {
         "outage": (verdict == "down").then(|| outage("failing", 480)),
         "kind": "http", "target": "https://shop.example.com", "verdict": verdict, "since": BEGAN,
@@ -144,7 +150,7 @@ pub(super) fn probe(name: &str, verdict: &str) -> Value {
         "checkCount": 1, "proberCount": 2,
         "checks": [{
             "target": "https://shop.example.com", "verdict": verdict, "since": BEGAN,
-            "probers": [prober("fra"), prober("ams")],
+            "probers": [prober("fra"), prober("ams")], "evaluation": evaluation,
             "findings": [{"what": "target_down", "zones": ["fra"]}],
         }],
         "maintenance": [{"name": "patching", "end": NOW, "reason": "kernel", "probing": "run"}],
@@ -321,9 +327,40 @@ pub(super) fn history(zone: &str) -> History {
     History { from, step_seconds: 3_600, total, zones, ..History::default() }
 }
 
-pub(super) fn trend(text: &str) -> Trend {
-    let groups = [text, "other"].map(|name| (name.to_owned(), history(text).total)).into();
-    Trend { name: text.to_owned(), target: text.to_owned(), groups, ..Trend::default() }
+/// The series of a zone, with a run every 30 s until 03:11:30. `x` is a bad run.
+pub(super) fn timeline(zone: &str, runs: &str) -> Value {
+    let run = |(index, mark): (usize, char)| {
+        let age = jiff::SignedDuration::from_secs(30 * (runs.len() - index) as i64);
+        let outcome = if mark == 'x' { "bad" } else { "good" };
+        json!({
+            "at": (time(NOW) - age).to_string(), "prober": zone, "outcome": outcome,
+            "origin": "scheduled", "durationSeconds": 0.041,
+        })
+    };
+    let condition = if runs.ends_with('x') { "down" } else { "up" };
+    let series = Vec::from_iter(runs.char_indices().map(run));
+    json!({"zone": zone, "condition": condition, "runs": series})
+}
+
+/// The row of a sample of [`probe`].
+pub(super) fn row(probe: &Value, state: ProbeState) -> ProbeRow {
+    ProbeRow {
+        metadata: of(probe["metadata"].clone()),
+        state,
+        kind: "http",
+        targets: 1,
+        check: of(probe["status"]["checks"][0].clone()),
+        interval_seconds: 30.0,
+        ..ProbeRow::default()
+    }
+}
+
+pub(super) fn table(rows: Vec<ProbeRow>) -> ProbeTable {
+    let mut table = ProbeTable { page: 1, pages: 1, rows, ..ProbeTable::default() };
+    for row in &table.rows {
+        *table.counts.entry(row.state).or_default() += 1;
+    }
+    table
 }
 
 pub(super) fn slo_page(text: &str) -> SloPage {

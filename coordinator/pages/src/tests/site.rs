@@ -148,8 +148,9 @@ fn hostile_text_does_nothing() {
     fill_with(&mut objects, HOSTILE, false);
     let (probers, members) = (of(objects.clone()), of(objects));
     let metadata = of(json!({"name": HOSTILE, "namespace": HOSTILE}));
-    let voter = Some(of(json!({"prober": HOSTILE, "lastReason": HOSTILE})));
-    let rows = vec![ProbeRow { metadata, target: bad(), voter, ..ProbeRow::default() }];
+    let check = of(json!({"probers": [{"lastReason": HOSTILE, "lastAt": "2026-12-23T03:00:00Z"}]}));
+    let table =
+        samples::table(vec![ProbeRow { metadata, check, targets: 1, ..ProbeRow::default() }]);
     let news = vec![News { service: bad(), headline: bad(), text: bad(), ..News::default() }];
     let state = ServiceState::Partly;
     let status = PublicStatus {
@@ -172,7 +173,7 @@ fn hostile_text_does_nothing() {
     let site = site();
     for page in [
         fleet(&site, &Fleet { words: bad(), probers, members, ..Fleet::default() }),
-        probes(&site, &ProbeList { words: bad(), total: 999, rows, ..ProbeList::default() }),
+        overview(&site, &Overview { table, ..Overview::default() }),
         status_page(&status, &Zone::default(), "a.css"),
         status_feed(&status, &Zone::default()),
         news_editor(&site, &editor),

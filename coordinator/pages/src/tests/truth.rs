@@ -68,7 +68,7 @@ fn burn_alert_of_a_repaired_service_says_that_it_has_recovered() {
         }
     }
     for (name, page) in &all[..2] {
-        let expected = "Checkout recovered at 03:06, after failing for 2 min 35 s.";
+        let expected = "checkout recovered at 03:06, after failing for 2 min 35 s.";
         assert_eq!(head(page)[2], expected, "{name}");
     }
 }
@@ -87,7 +87,7 @@ fn outage_has_one_length_which_does_not_follow_the_clock() {
 #[test]
 fn outage_without_runs_is_neither_failing_nor_over() {
     let all = pages("unknown", "unknown");
-    let expected = "Checkout failed for 2 min 35 s until 03:06, and its state is not known since.";
+    let expected = "checkout failed for 2 min 35 s until 03:06, and its state is not known since.";
     assert_eq!(head(&all[0].1)[2], expected);
     assert_eq!(head(&all[1].1)[2], expected);
     assert!(words(&all[2].1).contains("at least 2 min 35 s"), "{}", all[2].1);
@@ -104,11 +104,10 @@ fn alerts_of_one_incident_are_one_problem() {
     let page = overview(&site(), &view(&[UP, (1, "down")], &alerts));
 
     let [_, _, sentence, more] = head(&page);
-    assert_eq!(sentence, "Checkout has been down for 8 min in all 2 zones.");
+    assert_eq!(sentence, "checkout has been down for 8 min in all 2 zones.");
     assert!(more.contains("Failing in the same incident: cart."), "{more}");
-    assert_eq!(page.matches("<article").count(), 1, "{page}");
+    assert_eq!(page.matches("data-row").count(), 1, "{page}");
     assert_eq!(page.matches(" ack\"").count(), 1, "{page}");
-    assert!(!page.contains("Not paging"), "{page}");
 }
 
 #[test]
@@ -123,10 +122,10 @@ fn fifty_failures_are_a_short_table_and_none_can_wait() {
     let page = overview(&site(), &shown);
 
     let [_, _, sentence, more] = head(&page);
-    assert_eq!(sentence, "Web-30, web-31 and 48 more are failing.");
+    assert_eq!(sentence, "web-30, web-31 and 48 more are failing.");
     assert_eq!(more, "0 of these 50 incidents are acknowledged. 0 of 50 probes are up.");
     assert_eq!(page.matches("data-row").count(), 12, "{page}");
-    assert!(page.contains("And 38 more.") && !page.contains("Not paging"), "{page}");
+    assert!(page.contains("And 38 more.") && !page.contains("can wait"), "{page}");
 }
 
 #[test]
@@ -136,8 +135,8 @@ fn probe_that_is_down_comes_before_an_incident_that_has_recovered() {
 
     let [_, _, sentence, more] = head(&overview(&site(), &view(&[UP, (1, "down")], &[&old])));
 
-    assert_eq!(sentence, "Checkout has been down for 8 min in all 2 zones.");
-    assert!(more.starts_with("Search has recovered."), "{more}");
+    assert_eq!(sentence, "checkout has been down for 8 min in all 2 zones.");
+    assert!(more.starts_with("search has recovered."), "{more}");
 }
 
 #[test]
@@ -204,7 +203,7 @@ fn blindness_is_the_headline_and_cannot_wait() {
             [tone, "Probity has no data: it gets no results of 20 checks."]
         );
         assert!(more.ends_with("since 03:10. 0 of 20 probes are known to be up."), "{more}");
-        assert!(!more.contains("can wait") && !page.contains("Not paging"), "{page}");
+        assert!(!more.contains("can wait") && !more.contains("not paging"), "{page}");
     }
     assert!(head(&fleet(&site, &Fleet::default()))[2].starts_with("Probity has no data"));
 }
@@ -216,7 +215,7 @@ fn outage_that_a_prober_sees_comes_before_blind_checks() {
 
     let [_, _, sentence, more] = head(&overview(&site, &shown));
 
-    assert_eq!(sentence, "Checkout has been down for 8 min in all 2 zones.");
+    assert_eq!(sentence, "checkout has been down for 8 min in all 2 zones.");
     assert!(more.contains("Probity has no data: it gets no results of 1 check."), "{more}");
 
     let mut shown = shown;
@@ -295,7 +294,7 @@ fn cause_is_named_with_its_own_outage() {
     let one = head(&incident(&site(), &Incident { probe, ..samples::page_of(&whole) }));
     let first = Overview { incidents: list(&whole), ..view(&[UP], &[&firing]) };
 
-    assert_eq!(one[2], "Checkout recovered at 03:06, after failing for 1 min 5 s in 2 outages.");
+    assert_eq!(one[2], "checkout recovered at 03:06, after failing for 1 min 5 s in 2 outages.");
     assert!(one[3].contains("Together they failed for 5 min."), "{}", one[3]);
     assert_eq!(head(&overview(&site(), &first))[2], one[2]);
 }
@@ -312,7 +311,7 @@ fn overview_shows_how_the_new_outage_of_an_old_alert_is_handled() {
 
     let unsent = json!([{"receiver": "oncall", "suppressed": true, "resolved": true}]);
     for (receivers, expected) in [
-        (accepted("2026-12-23T03:05:00Z"), "oncall accepted it at 03:05."),
+        (accepted("2026-12-23T03:05:00Z"), "Delivered to oncall at 03:05."),
         (unsent, "No receiver was notified."),
     ] {
         let mut whole = samples::whole();

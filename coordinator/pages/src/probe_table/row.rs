@@ -1,0 +1,127 @@
+//! One row of the table of probes. The line below the name has the error, or else the target.
+
+use maud::{Markup, html};
+use probity_api::{Check, Metadata, Outcome, ZoneCondition};
+use probity_proto::reason::Class;
+use probity_proto::text::{printable, shorten};
+
+use super::model::ProbeRow;
+use super::rounds::{bars, collect_rounds, sparkline};
+use crate::charts::Tally;
+use crate::outages::for_how_long;
+use crate::probe_state::ProbeState;
+use crate::runs::{failure, newest_bad};
+use crate::shell::{Site, probe_path};
+use crate::times::{Now, ago, moment};
+use crate::words::{capitalized, duration, names, percent, text};
+
+/// Longer names and notes are cut, so that the page stays small.
+const TEXT_CHARS_MAX: usize = 120;
+
+pub(super) fn row(site: &Site, probe: &ProbeRow) -> Markup {
+    let now = site.now();
+    let Metadata { namespace, name, .. } = &probe.metadata;
+    let rounds = collect_rounds(probe, now.at);
+    html! {
+        tr {
+            td { (probe.state.badge()) }
+            td {
+                a href=(probe_path(namespace, name)) data-row {
+                    (printable(&shorten(probe.metadata.shown_name(), TEXT_CHARS_MAX)))
+                }
+                @if namespace != "default" { " " small { (text(namespace)) } }
+                @if let Some(outage) = &probe.check.outage {
+                    " " small.bad-t.nw { (for_how_long(outage, now)) }
+                }
+                @if probe.state == ProbeState::Down && probe.is_unnotified {
+                    " " small.warn-t.nw { "No alert rule" }
+                }
+                p { (text(&shorten(&note(probe, now), TEXT_CHARS_MAX))) }
+            }
+            td { (bars(&rounds)) }
+            @if !site.is_one_host { td data-l="Zones up" { (zones_up(&probe.check)) } }
+            td {
+                div.spark {
+                    (sparkline(&rounds))
+                    @if let Some(seconds) = rounds.last().and_then(Tally::latency) {
+                        (duration(seconds))
+                    }
+                }
+            }
+            td data-l="Uptime" { @if let Some(uptime) = probe.uptime { (percent(uptime)) } }
+            td.budget data-l="Budget" {
+                @if let Some(left) = probe.budget_left {
+                    @if left > 0.0 { (percent(left)) } @else { b.warn-t { "Exhausted" } }
+                }
+            }
+        }
+    }
+}
+
+fn zones_up(check: &Check) -> String {
+    let all = Vec::from_iter(check.timelines().iter().filter_map(|zone| zone.condition.as_ref()));
+    let up = all.iter().filter(|condition| matches!(condition, ZoneCondition::Up)).count();
+    if all.is_empty() { String::new() } else { format!("{up} of {}", all.len()) }
+}
+
+fn note(probe: &ProbeRow, now: Now<'_>) -> String {
+    if let Some(until) = probe.paused_until {
+        return format!("until {}", moment(until, now));
+    }
+    if let Some(problem) = probe.problem.as_ref().or(probe.check.nobody.as_ref()) {
+        return capitalized(problem);
+    }
+    match probe.state {
+        ProbeState::Down if probe.targets > 1 => {
+            format!("{} of {} targets: {}", probe.targets_down, probe.targets, error(probe))
+        }
+        ProbeState::Down => error(probe),
+        ProbeState::Degraded => degradation(probe),
+        ProbeState::NoData if probe.targets == 0 => "No targets".to_owned(),
+        ProbeState::NoData => missing_data(&probe.check, now),
+        ProbeState::Pending | ProbeState::Up | ProbeState::Paused => target(probe),
+    }
+}
+
+fn target(probe: &ProbeRow) -> String {
+    let mut target = probe.check.target.clone();
+    if !target.contains("://") {
+        target = format!("{} {target}", probe.kind);
+    }
+    if probe.targets > 1 {
+        target += &format!(" and {} more", probe.targets - 1);
+    }
+    target
+}
+
+fn error(probe: &ProbeRow) -> String {
+    let Some((_, run)) = newest_bad(std::slice::from_ref(&probe.check)) else {
+        return target(probe);
+    };
+    let (step, what) = failure(probe.kind, run);
+    let body = run.body_excerpt.as_ref().map(|body| format!(": {body}")).unwrap_or_default();
+    format!("{step} {what}{body}")
+}
+
+fn degradation(probe: &ProbeRow) -> String {
+    let zones = probe.check.timelines().iter();
+    let failing = zones.filter(|zone| zone.condition == Some(ZoneCondition::Down));
+    let failing = names(failing.map(|zone| zone.zone.as_str()));
+    let mut recent = probe.check.probers.iter().flat_map(|voter| &voter.recent);
+    if !failing.is_empty() {
+        format!("From {failing}: {}", error(probe))
+    } else if recent.any(|runs| runs.reason.class() == Class::Bad) {
+        error(probe)
+    } else {
+        "An alert is firing".to_owned()
+    }
+}
+
+fn missing_data(check: &Check, now: Now<'_>) -> String {
+    let runs = check.probers.iter().filter_map(|v| v.last_at.zip(v.last_reason.as_ref()));
+    match runs.max_by_key(|(at, _)| *at) {
+        Some((at, reason)) if *reason == Outcome::GOOD => format!("Latest run: {}", ago(at, now)),
+        Some((at, reason)) => format!("Latest run: {reason}, {}", ago(at, now)),
+        None => "No runs".to_owned(),
+    }
+}
