@@ -6,18 +6,17 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 use maud::{Markup, html};
 use probity_api::{
-    Acknowledged, Alert, AlertState, Delivery, Fact, FactKind, Hold, Incident, MaintenanceProbing,
-    Metadata, Object, OutageState, Probe, RunningMaintenance, Verdict,
+    Acknowledged, Alert, AlertState, Delivery, Hold, Incident, MaintenanceProbing, Metadata,
+    Object, OutageState, Probe, RunningMaintenance, Verdict,
 };
 use probity_proto::alert_source::AlertSource;
 use probity_proto::severity::is_urgent;
 
 use crate::controls::Permissions;
-use crate::marks::with_commands;
 use crate::outages::{for_how_long, is_over};
 use crate::shell::Tone;
 use crate::times::{Now, moment};
-use crate::words::{between, capitalized, names, optional, text};
+use crate::words::{between, names, optional, text};
 
 /// Splits the name of an alert into its source and its rule.
 pub(crate) fn source(alert: &Metadata) -> (AlertSource<'_>, &str) {
@@ -50,16 +49,6 @@ pub(crate) fn incident_subject(incident: &Incident) -> String {
 /// The title of a notification. The pages show it as it is, and never take it apart.
 pub(crate) fn summary(alert: &Alert) -> Option<&str> {
     alert.annotations.as_ref()?.get("summary").map(String::as_str)
-}
-
-/// One line of an alert's description, for a `dl.facts`.
-pub(crate) fn fact(fact: &Fact) -> Markup {
-    let label = if fact.kind == FactKind::Text { "" } else { fact.kind.as_str() };
-    html! {
-        @for line in fact.text.lines() {
-            div { dt { (capitalized(&text(label))) } dd { (with_commands(line)) } }
-        }
-    }
 }
 
 /// Whether an alert fires, and its runs still fail.

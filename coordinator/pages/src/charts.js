@@ -21,7 +21,8 @@
     const time = timeAt(axis, place);
     if (zero) return `${time < zero ? "−" : "+"}${Math.abs(time - zero).toFixed(1)} s`;
     const day = to - from > DAY_S ? { day: "numeric", month: "short" } : {};
-    const parts = { ...day, hour: "2-digit", minute: "2-digit" };
+    const second = to - from < DAY_S / 12 ? "2-digit" : undefined;
+    const parts = { ...day, second, hour: "2-digit", minute: "2-digit" };
     return new Date(time * 1000).toLocaleString("en-GB", parts);
   };
 

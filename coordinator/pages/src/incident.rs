@@ -9,7 +9,8 @@ mod timeline;
 mod view;
 
 use maud::{Markup, html};
-use probity_api::{AlertState, FactKind, Object};
+use probity_api::why::{AlertStep, Topic, Why};
+use probity_api::{AlertState, Object};
 use probity_proto::alert_source::AlertSource;
 
 use self::advice::advice;
@@ -17,7 +18,7 @@ use self::head::head;
 use self::looks::looks;
 use self::timeline::timeline;
 pub use self::view::{Incident, Link};
-use crate::attention::{Handling, acknowledge_button, fact, is_job, place};
+use crate::attention::{Handling, acknowledge_button, is_job, place};
 use crate::charts::{Axis, lane, readout, start_of_data, strip};
 use crate::controls::{note_form, silence_form};
 use crate::marks::{Mark, mark, runs_by_prober};
@@ -28,6 +29,7 @@ use crate::shell::{Site, document, probe_path, slo_path};
 use crate::slo::outlook;
 use crate::times::{Now, moment};
 use crate::troubled::failing_check;
+use crate::why::Steps;
 use crate::words::{between, count, duration, names, percent, text, thousands, zone_name};
 
 /// Builds the page of an incident.
@@ -37,18 +39,23 @@ pub fn incident(site: &Site, view: &Incident) -> String {
     let buttons = buttons(site, view);
     let mut head = head(view, &handling, now);
     head.actions = html! { p.act { (buttons) } };
+    let why = explain(view);
+    let mut steps = Steps::of(site, &why);
+    // The next section has the notifications of all alerts of the incident.
+    steps.evaluation.retain(|(topic, _)| *topic != Topic::Notification);
     let main = html! {
         div.inc {
             div {
                 // Live updates match elements by position. The hidden placeholder keeps the later
                 // sections in place, so text typed into their forms is not lost.
                 @if view.is_over() { section hidden {} } @else { (advice(view)) }
-                (why(site, view))
+                (cause(site, view, &why, &steps))
                 (recording(site, view))
                 (timeline(site, view, &note_form(&site.may, &view.whole)))
             }
             div {
                 @if view.probe.is_some() { (for_whom(site, view)) } @else { section hidden {} }
+                section #evaluation .o4 { (steps.alert_evaluation()) }
                 (who_knows(&handling, &silence_form(&site.may, &view.whole.status), now))
                 (cost(view, now))
                 (alerts(&view.whole.status))
@@ -173,34 +180,36 @@ fn buttons(site: &Site, view: &Incident) -> Markup {
     }
 }
 
-fn why(site: &Site, view: &Incident) -> Markup {
-    /// The head and the timeline say this, in the viewer's time zone.
-    const IN_THE_HEAD: [FactKind; 2] = [FactKind::Since, FactKind::Now];
-    /// The newest runs show this.
-    const IN_THE_RUNS: [FactKind; 3] = [FactKind::HowBad, FactKind::SeenFrom, FactKind::Why];
+/// Explains the page's alert. Once the problem is over, the probe's runs say nothing about it.
+fn explain(view: &Incident) -> Why {
+    let episode = &view.episode.status;
+    let step = AlertStep { holds: view.whole.status.held_by.clone(), ..AlertStep::from(episode) };
+    let why = Why::of_alerts(vec![step]);
+    let Some(probe) = &view.probe else { return why };
+    if view.is_over() {
+        return why;
+    }
+    if let AlertSource::Probe { target, .. } = AlertSource::parse(&episode.slo)
+        && !target.is_empty()
+    {
+        return why.with_probe(probe, Some(target));
+    }
+    why.with_probe(probe, None)
+}
+
+fn cause(site: &Site, view: &Incident, why: &Why, steps: &Steps) -> Markup {
     let now = site.now();
     let (began, fine) = (view.began(), &view.around.fine_neighbours);
     let bad =
         view.present().and_then(|probe| Some((&probe.kind, newest_bad(view.checks(probe))?.1)));
     let bad = bad.filter(|(_, run)| run.at >= began);
     let mut ended = view.around.failures().filter_map(|event| Some((event, event.to?)));
-    let facts = view.episode.status.explanation.iter().flat_map(|words| &words.facts);
-    let facts = facts.filter(|line| !site.is_one_host || line.kind != FactKind::SeenFrom);
     let explanation = view.episode.status.explanation.as_ref();
     let second_looks = explanation.map_or(&[][..], |words| &words.second_looks);
-    // The only look says the same above its table.
-    let facts = facts.filter(|line| line.kind != FactKind::Finding || second_looks.len() > 1);
-    let is_shown = |kind| IN_THE_HEAD.contains(kind) || bad.is_some() && IN_THE_RUNS.contains(kind);
     html! {
-        section.o3 {
-            h2 { "Cause" }
+        section #failure .o3 {
+            (steps.latest_failure(site, why, &view.around.trace_url))
             @if let Some((kind, run)) = bad { (ladder(kind, run)) }
-            dl.facts {
-                @if let Some(body) = explanation.and_then(|words| words.body_excerpt.as_ref()) {
-                    div { dt { "Response" } dd { (text(body)) } }
-                }
-                @for line in facts.filter(|line| !is_shown(&line.kind)) { (fact(line)) }
-            }
             (looks(second_looks, now))
             ul.ev {
                 @if bad.is_some() && !fine.is_empty() {

@@ -43,6 +43,7 @@ pub mod public;
 mod receiver_form;
 mod recent;
 mod recording;
+mod run_chart;
 mod runs;
 mod search;
 mod shell;
@@ -55,6 +56,7 @@ mod trial;
 mod troubled;
 mod uptime_report;
 mod urgent;
+mod why;
 mod words;
 
 pub use alerting::{Alerting, alerting};

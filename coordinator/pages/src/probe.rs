@@ -5,26 +5,32 @@ pub(crate) mod job;
 mod past;
 mod targets;
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use jiff::Timestamp;
 use maud::{Markup, html};
+use probity_api::why::{AlertStep, Why};
 use probity_api::{Alert, Check, History, List, Object, Outcome, Probe, Slo, Verdict};
 use probity_proto::alert_source::AlertSource;
-use probity_proto::text::printable_lines;
+use probity_proto::text::{printable, printable_lines};
 
-use crate::attention::{Handling, down_word, is_job, outage, pause, place, source};
-use crate::charts::start_of_data;
+use crate::attention::{Handling, is_failing, is_job, pause, place, source};
+use crate::charts::{seconds, start_of_data};
 use crate::failures::failures;
 use crate::fields::result_area;
-use crate::marks::{runs_by_prober, ticks};
+use crate::marks::ticks;
+use crate::outages::for_how_long;
 use crate::probe_editor::ProbeSource;
-use crate::runs::{failure, newest_bad, newest_bad_runs};
+use crate::probe_state::ProbeState;
+use crate::run_chart::{Source, run_chart};
+use crate::runs::{newest_bad, newest_bad_runs};
 use crate::shell::{Head, Section, Site, Tone, document, incident_path, slo_path};
 use crate::slo::outlook;
 use crate::surroundings::Surroundings;
 use crate::times::{Now, ago, moment};
-use crate::troubled::failing_check;
-use crate::words::{between, capitalized, count, duration, optional, text, thousands};
+use crate::why::Steps;
+use crate::words::{between, count, duration, optional, text, thousands};
 
 pub use past::RANGES;
 pub use targets::{TargetUptime, shown_targets};
@@ -48,7 +54,7 @@ pub struct ProbePage {
     /// Background on the probe, such as its incidents and recent deployments.
     pub around: Surroundings,
     /// Whether the browser keeps the history charts that it already shows. This is true for most
-    /// live updates of the page. If true, the fields `hours`, `chosen` and `range` are empty.
+    /// live updates of the page. If true, `hours` is empty, and so is `chosen` for a long range.
     pub keeps_history: bool,
     /// The last 90 days, in steps of an hour.
     pub hours: History,
@@ -57,12 +63,17 @@ pub struct ProbePage {
     /// The key of the chosen time range in [`RANGES`]. Empty if the viewer selected a custom range
     /// in a chart.
     pub range: &'static str,
+    /// The start and the end of that custom range.
+    pub zoom: Option<(Timestamp, Timestamp)>,
+    /// The alert rules of the probe's SLOs, if it has no rules of its own.
+    pub slo_rules: Vec<AlertStep>,
     /// The uptime of each of several targets, by the name of its check. It is part of the history.
     pub uptimes: BTreeMap<String, TargetUptime>,
 }
 
 impl ProbePage {
-    fn slos(&self) -> impl Iterator<Item = &Object<Slo>> {
+    /// The objectives that measure the probe.
+    pub fn slos(&self) -> impl Iterator<Item = &Object<Slo>> {
         let objectives = self.slos.items.iter().flat_map(Object::with_objectives);
         objectives.filter(|slo| slo.status.probe == self.probe.metadata.name)
     }
@@ -82,10 +93,36 @@ impl ProbePage {
         }
     }
 
+    fn own_alerts(&self) -> impl Iterator<Item = &Object<Alert>> {
+        self.alerts.items.iter().filter(|alert| self.concerns(source(&alert.metadata).0))
+    }
+
     /// The most urgent alert of the probe.
     fn alert(&self) -> Option<&Alert> {
-        let alerts = self.alerts.items.iter().filter(|a| self.concerns(source(&a.metadata).0));
-        alerts.map(|alert| &alert.status).max_by_key(|alert| Handling::of(alert).tone())
+        self.own_alerts().map(|alert| &alert.status).max_by_key(|alert| Handling::of(alert).tone())
+    }
+
+    fn state(&self) -> ProbeState {
+        let state = ProbeState::of(&self.probe.status);
+        if state == ProbeState::Up && self.own_alerts().any(|alert| is_failing(&alert.status)) {
+            return ProbeState::Degraded;
+        }
+        state
+    }
+
+    /// Explains the probe. After a recovery, the result still has the latest failed run.
+    fn explain(&self) -> Why {
+        let mut active = Vec::from_iter(self.own_alerts());
+        active.sort_by_key(|alert| Reverse(Handling::of(&alert.status).tone()));
+        let mut alerts = Vec::from_iter(active.into_iter().map(AlertStep::from));
+        if alerts.is_empty() {
+            alerts.clone_from(&self.slo_rules);
+        }
+        let mut why = Why::of_probe(&self.probe, None, alerts);
+        if let Some(check) = why.check.as_mut().filter(|check| check.failure.is_none()) {
+            check.failure = newest_bad(self.probe.status.checks()).map(|(_, run)| run.clone());
+        }
+        why
     }
 }
 
@@ -93,15 +130,23 @@ impl ProbePage {
 pub fn probe(site: &Site, view: &ProbePage) -> String {
     let (probe, now) = (&view.probe.status, site.now());
     let began = start_of_data(&view.hours, view.probe.metadata.created_at);
+    let keeps_chart = view.keeps_history && view.chosen.step_seconds == 0;
+    let why = view.explain();
+    let steps = Steps::of(site, &why);
     let main = html! {
         (result_area("result"))
         (buttons::pause_dialog(&site.may, &view.probe.metadata))
+        section #chart .first data-keep[keeps_chart] { @if !keeps_chart { (chart(site, view)) } }
+        div.half {
+            section #failure .first { (steps.latest_failure(site, &why, &view.around.trace_url)) }
+            section #evaluation .first { (steps.alert_evaluation()) }
+        }
+        div { @if probe.check_count > 1 { (targets::table(probe, &view.uptimes, now)) } }
         (of_history(view, "history", || html! {
-            (past::uptime(&view.hours, began, now))
+            section { h2 { "Uptime" } (past::uptime(&view.hours, began, now)) }
             (past::gaps(if view.chosen.missing_files > 0 { &view.chosen } else { &view.hours }))
-            (past::chart(&view.chosen, view.range, &view.around.events, began, now))
+            (past::latency_details(&view.chosen, &view.around.events, began, now))
         }))
-        @if probe.check_count > 1 { (targets::table(probe, &view.uptimes, now)) }
         div.half {
             div {
                 (newest_bad_runs(&probe.kind, probe.checks(), &view.around.trace_url, site))
@@ -115,14 +160,7 @@ pub fn probe(site: &Site, view: &ProbePage) -> String {
             }
             div {
                 @if is_job(probe) { section { (job::reports(probe, now)) } }
-                @else if site.is_one_host {
-                    @if probe.check_count == 1 {
-                        section {
-                            h2 { "Newest runs" }
-                            (runs_by_prober(site, failing_check(probe.checks())))
-                        }
-                    }
-                } @else {
+                @else if !site.is_one_host {
                     (probers(probe.checks(), now))
                     (of_history(view, "zones", || past::zone_counts(&view.chosen)))
                 }
@@ -131,7 +169,7 @@ pub fn probe(site: &Site, view: &ProbePage) -> String {
         }
         (failures(&view.around, now))
     };
-    document(site, &head(site, view), &main)
+    document(site, &head(site, view, began), &main)
 }
 
 /// Renders a `<div>` for content that is based on the probe's past runs. Normally `draw` fills the
@@ -141,66 +179,100 @@ fn of_history(view: &ProbePage, id: &str, draw: impl FnOnce() -> Markup) -> Mark
     html! { div id=(id) data-keep[view.keeps_history] { @if !view.keeps_history { (draw()) } } }
 }
 
-fn head(site: &Site, view: &ProbePage) -> Head {
+fn chart(site: &Site, view: &ProbePage) -> Markup {
     let now = site.now();
-    let (metadata, probe) = (&view.probe.metadata, &view.probe.status);
-    let name = text(metadata.shown_name());
-    let alert = view.alert().map(Handling::of);
-    let tone = alert.as_ref().map_or(Tone::Fine, Handling::tone);
-    let (tone, state, sentence) = match (&probe.verdict, pause(probe)) {
-        (_, Some(pause)) => {
-            let (until, by) = (moment(pause.end, now), text(&pause.name));
-            (tone, "paused", format!("{name} is paused until {until} by maintenance {by}."))
-        }
-        (Verdict::Up, _) if probe.cut_off().next().is_some() => {
-            (tone.max(Tone::Finding), "partly up", format!("{name} fails {}.", place(probe)))
-        }
-        (Verdict::Up, _) => (
-            tone,
-            "up",
-            format!("{name} has been up for {}.", between(probe.since.unwrap_or_default(), now)),
-        ),
-        (Verdict::Down, _) => (tone.max(Tone::Finding), down_word(probe), outage(&view.probe, now)),
-        _ => (tone.max(Tone::Finding), "unknown", format!("The state of {name} is not known.")),
+    let chosen = RANGES.into_iter().find(|(word, ..)| *word == view.range);
+    let (.., minutes) = chosen.unwrap_or(RANGES[0]);
+    let range = match view.zoom {
+        Some((from, to)) => seconds(from)..seconds(to.min(now.at)),
+        None => seconds(now.at) - 60.0 * minutes as f64..seconds(now.at),
     };
-    let is_waiting = probe.verdict == Verdict::Up || probe.last_reason.is_none();
-    let sentence = job::last_report(&name, probe, now).filter(|_| is_waiting).unwrap_or(sentence);
-    let title = format!("{name} is {state}");
-    let mut head = Head::new(Section::Overview, tone, &title, capitalized(&sentence));
+    let source = Source {
+        checks: view.probe.status.checks(),
+        history: &view.chosen,
+        range,
+        began: seconds(start_of_data(&view.chosen, view.probe.metadata.created_at)),
+        interval_s: view.around.interval_seconds,
+    };
+    html! {
+        div.hh {
+            h2 {
+                "Latency and runs"
+                @if let Some((from, to)) = view.zoom {
+                    " " small { (between(from, to)) " from " (moment(from, now)) }
+                }
+            }
+            span.by role="group" aria-label="Range" {
+                @for (word, ..) in RANGES {
+                    a href={ "?range=" (word) }
+                        aria-current=[(word == view.range).then_some("true")] { (word) }
+                }
+            }
+        }
+        (run_chart(site, &source, &view.around.events))
+    }
+}
+
+/// The words beside the badge, such as `for 4 min`.
+fn status_detail(probe: &Probe, state: ProbeState, now: Now<'_>) -> String {
+    let since = probe.since.map(|at| format!("since {}", moment(at, now)));
+    let detail = match state {
+        ProbeState::Down if probe.check_count > 1 => {
+            let down = probe.checks().iter().filter(|check| check.verdict == Verdict::Down);
+            Some(format!("{} of {} targets", down.count(), probe.check_count))
+        }
+        ProbeState::Down if is_job(probe) => {
+            probe.outage.as_ref().map(|o| format!("since {}", moment(o.started_at, now)))
+        }
+        ProbeState::Down => {
+            probe.outage.as_ref().map(|o| format!("{} {}", for_how_long(o, now), place(probe)))
+        }
+        ProbeState::Degraded => Some(place(probe)),
+        ProbeState::NoData | ProbeState::Pending => None,
+        ProbeState::Up => probe.since.map(|at| format!("for {}", between(at, now))),
+        ProbeState::Paused => pause(probe)
+            .map(|pause| format!("until {}, by {}", moment(pause.end, now), text(&pause.name))),
+    };
+    detail.or(since).unwrap_or_default()
+}
+
+fn head(site: &Site, view: &ProbePage, began: Timestamp) -> Head {
+    let now = site.now();
+    let probe = &view.probe.status;
+    let name = printable(view.probe.metadata.shown_name()).into_owned();
+    let alert = view.alert().map(Handling::of);
+    let state = view.state();
+    let mut tone = alert.as_ref().map_or(Tone::Fine, Handling::tone);
+    if state < ProbeState::Pending {
+        tone = tone.max(Tone::Finding);
+    }
+    let title = format!("{name}: {}", state.label());
+    let mut head = Head::new(Section::Overview, tone, &title, name);
+    head.status = html! { (state.badge()) " " span { (status_detail(probe, state, now)) } };
     head.more = html! {
-        @if let (Some((_, run)), Verdict::Down) = (newest_bad(probe.checks()), &probe.verdict) {
-            @let (step, what) = failure(&probe.kind, run);
-            (step) " " (what) ". "
-        }
-        @if let (Some((_, run)), Verdict::Up) = (newest_bad(probe.checks()), &probe.verdict)
-            && Some(run.at) > probe.since
-        {
-            "A run failed at " (moment(run.at, now)) ". "
-        }
-        @if let Some(alert) = alert.filter(|alert| alert.tone() > Tone::Fine) {
-            @if alert.has_recovered() { "An alert about its last failure still fires. " }
-            @else { (alert.sentence(now)) " " }
-        }
-        @if let (Some(why), None) = (&probe.nobody, pause(probe)) {
-            "No prober runs it: " (text(why)) ". "
-        }
-        @if view.source == ProbeSource::LostFile { b { (view.source.sentence()) } " " }
-        @if is_job(probe) { (job::schedule(probe)) } @else {
-            (schedule(site, view))
-        }
+        // A live update keeps the uptime only if its position stays the same.
+        span { @if is_job(probe) { (job::schedule(probe, now)) } @else { (schedule(site, view)) } }
+        span #uptime data-keep[view.keeps_history] { (past::uptime_line(&view.hours, began, now)) }
         @if let ([check], 1) = (probe.checks(), probe.check_count)
             && let Some(end) = targets::certificate(check, now)
         {
             " Certificate " (end) "."
         }
+        @if let (Some(why), None) = (&probe.nobody, pause(probe)) {
+            " No prober runs it: " (text(why)) "."
+        }
+        @if alert.as_ref().is_some_and(Handling::has_recovered) {
+            " An alert about its last failure still fires."
+        }
+        @if view.source == ProbeSource::LostFile { " " b { (view.source.sentence()) } }
     };
     head.actions = html! {
         div.act {
             @if let Some(path) = view.alert().and_then(incident_path) {
-                a.btn.one href=(path) { "Open the incident" }
+                a href=(path) { "View incident" }
             }
             @if let Some(slo) = view.slos().next() {
-                a.btn href=(slo_path(&slo.metadata)) { "SLO" }
+                a href=(slo_path(&slo.metadata)) { "SLO" }
             }
             (buttons::buttons(&site.may, &view.probe, view.source, view.version))
         }

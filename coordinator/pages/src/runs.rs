@@ -180,9 +180,15 @@ fn phase_class(name: &str) -> String {
     format!("ph{}", known.unwrap_or(3))
 }
 
-fn details(run: &Run, trace_url: &str, now: Now<'_>) -> Markup {
+pub(crate) fn trace_link(id: &str, trace_url: &str) -> Markup {
     // The trace id comes from a prober and could be any text, so only hex digits go into a link.
-    let has_link = |id: &str| !trace_url.is_empty() && id.bytes().all(|b| b.is_ascii_hexdigit());
+    if trace_url.is_empty() || !id.bytes().all(|b| b.is_ascii_hexdigit()) {
+        return html! { code { (text(id)) } };
+    }
+    html! { a href=(trace_url.replace("{traceId}", id)) { (id) } }
+}
+
+fn details(run: &Run, trace_url: &str, now: Now<'_>) -> Markup {
     html! {
         div.detail {
             ul.legend {
@@ -213,11 +219,7 @@ fn details(run: &Run, trace_url: &str, now: Now<'_>) -> Markup {
                 }
                 @if let Some(id) = &run.trace_id {
                     dt { "Trace" }
-                    dd {
-                        @if has_link(id) {
-                            a href=(trace_url.replace("{traceId}", id)) { (id) }
-                        } @else { code { (text(id)) } }
-                    }
+                    dd { (trace_link(id, trace_url)) }
                 }
             }
         }

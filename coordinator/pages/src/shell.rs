@@ -136,6 +136,8 @@ pub(crate) struct Head {
     /// The title of the browser tab.
     pub(crate) title: String,
     pub(crate) sentence: String,
+    /// Stands beside a heading that is a name.
+    pub(crate) status: Markup,
     pub(crate) more: Markup,
     pub(crate) actions: Markup,
     /// What the search field contains.
@@ -151,6 +153,7 @@ impl Head {
             tone,
             title: text(title),
             sentence,
+            status: html! {},
             more: html! {},
             actions: html! {},
             search: Search::default(),
@@ -241,7 +244,7 @@ fn header(site: &Site, head: &Head) -> Markup {
                 b { "Not live since " (time) "." } " This is what was true then."
             }
             div.banner {
-                div.headline { h1 { (head.sentence) } }
+                div.headline { h1 { (head.sentence) } (head.status) }
                 p.more { (head.more) }
                 div.actions { (head.actions) }
             }

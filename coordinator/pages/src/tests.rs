@@ -3,6 +3,7 @@
 
 mod charts;
 mod drill_map;
+mod probe_chart;
 mod probe_rows;
 mod samples;
 mod site;
@@ -168,7 +169,9 @@ fn incident_answers_the_questions_of_a_person_on_call() {
     );
     for part in [
         "<code>undo a &amp; b</code>",
-        "<dt>Changed</dt><dd>checkout v2 was deployed, 28\u{a0}s before</dd>",
+        "<dt>Response</dt><dd><code>pool exhausted</code>",
+        "2 of 2 counted zones failing",
+        "<dt>Last change</dt><dd>checkout v2 was deployed, 28\u{a0}s before</dd>",
         "oncall accepted it at <time title=\"2026-12-23 03:04:",
         "<li><b>TCP</b><span>14\u{a0}ms</span></li>",
         "href=\"https://wiki.example.com/a\">Runbook</a>",
@@ -205,7 +208,7 @@ fn incident_that_no_longer_fires_does_not_claim_an_outage() {
 
         let [class, _, sentence, _] = head(&page);
         assert_eq!([class, sentence], ["ok", expected]);
-        for part in ["roll back", "Latest bad runs", "of 15 bad"] {
+        for part in ["roll back", "Latest bad runs", "of 15 bad", "pool exhausted", "Threshold"] {
             assert!(!page.contains(part), "{part} is in {page}");
         }
     }
@@ -276,6 +279,8 @@ fn pages_for(site: Site, change: impl Fn(&mut Value)) -> Vec<(&'static str, Stri
         hours: samples::history(text),
         chosen: samples::history(text),
         range: "",
+        zoom: None,
+        slo_rules: Vec::new(),
         uptimes: Default::default(),
     };
     let objective = SloPage { slo: of(budget.clone()), ..samples::slo_page(text) };

@@ -5,7 +5,8 @@
 //! and time zone share one drawing (a rendered page) and its compressed form.
 //!
 //! A probe's history charts are sent only every 30 s, and the browser keeps them in between. They
-//! are the largest part of the probe's page, and their resolution is only 5 minutes.
+//! are the largest part of the probe's page, and their resolution is only 5 minutes. The main
+//! chart of a short range shows individual runs, so each update has it.
 
 use std::convert::Infallible;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};

@@ -4,16 +4,19 @@
 use axum::Router;
 use axum::extract::{Path, Query};
 use axum::routing::get;
+use jiff::Timestamp;
+use probity_api::why::AlertStep;
 use probity_api::{Object, Probe, Slo, SloUnit};
 use probity_coordinator_api as api;
 use probity_coordinator_api::history::Period;
 use probity_coordinator_api::slos::compliance::{self, Asked};
+use probity_core::checks::records_of_probe;
 use probity_pages::{
     FEW_PROBES, Grouping, Incident, Link, Overview, ProbePage, ProbeState, Search, SloPage,
 };
 use serde::Deserialize;
 
-use super::past::{BUCKET_S, HOUR_S, RangeQuery, period_between};
+use super::past::{BUCKET_S, HOUR_S, LIVE_RANGE_MAX_S, RangeQuery, period_between};
 use super::reader::{Reader, page};
 use super::shared::Shared;
 use super::viewers::Problem;
@@ -98,10 +101,46 @@ page!(overview(reader, Query(asked) => Query<SearchQuery>) {
     Ok(probity_pages::overview(&reader.site, &view))
 });
 
+/// The chart of a probe with more targets has only the buckets of the history.
+const TARGETS_WITH_RUNS_MAX: usize = 20;
+/// The alert evaluation has room for the rules of only a few SLOs.
+const SLOS_EXPLAINED_MAX: usize = 4;
+
+/// Reads a probe, with the series of its checks unless they are too many.
+async fn read_probe(
+    reader: &Reader,
+    namespace: &str,
+    name: &str,
+) -> Result<Object<Probe>, Problem> {
+    let key = (namespace.to_owned(), name.to_owned());
+    let is_large = reader.shared.node.query(move |state, _| {
+        records_of_probe(state, &key.0, &key.1).nth(TARGETS_WITH_RUNS_MAX).is_some()
+    });
+    let query = if is_large.await? { "" } else { "runs=true" };
+    reader.one(namespace, name, query).await
+}
+
+/// A probe without rules of its own pages only through its SLOs. Their list lacks the routing.
+async fn read_slo_rules(reader: &Reader, view: &ProbePage) -> Vec<AlertStep> {
+    let mut steps = Vec::new();
+    if view.probe.status.alerts.is_some() {
+        return steps;
+    }
+    let slos = Vec::from_iter(view.slos().take(SLOS_EXPLAINED_MAX));
+    for Object { metadata, .. } in slos {
+        // An SLO that was deleted meanwhile is left out.
+        if let Ok(slo) = reader.one::<Slo>(&metadata.namespace, &metadata.name, "").await {
+            let rules = slo.status.alerts.into_iter().flatten();
+            steps.extend(rules.map(|rule| AlertStep::of_slo_rule(&metadata.name, rule)));
+        }
+    }
+    steps
+}
+
 page!(probe(
     reader, Path((namespace, name)) => Path<(String, String)>, Query(asked) => Query<RangeQuery>
 ) {
-    let probe: Object<Probe> = reader.one(&namespace, &name, "").await?;
+    let probe = read_probe(&reader, &namespace, &name).await?;
     let definition = serde_saphyr::to_string(&probe.spec).unwrap_or_default();
     let mut view = ProbePage {
         source: reader.source_of(&probe.metadata),
@@ -112,16 +151,24 @@ page!(probe(
         alerts: reader.shared_list(&format!("namespace={namespace}")).await?,
         around: reader.surroundings(&namespace, &name).await?,
         keeps_history: reader.keeps_history,
+        zoom: asked.zoom(),
         ..ProbePage::default()
     };
+    view.slo_rules = read_slo_rules(&reader, &view).await;
+    let mut began = Timestamp::UNIX_EPOCH;
     if !view.keeps_history {
         let all = Period::newest(90 * 24 * HOUR_S, HOUR_S);
         view.hours = reader.history(&namespace, &name, all).await?;
-        let began = probity_pages::start_of_data(&view.hours, view.probe.metadata.created_at);
-        let age_s = reader.site.as_of.time.as_second() - began.as_second();
-        let (range, period) = asked.period(age_s);
-        view.range = range;
         view.uptimes = reader.target_uptimes(&view.probe.status).await?;
+        began = probity_pages::start_of_data(&view.hours, view.probe.metadata.created_at);
+    }
+    let age_s = reader.site.as_of.time.as_second() - began.as_second();
+    let (range, period) = asked.period(view.around.interval_seconds as i64, age_s);
+    view.range = range;
+    let is_live = period.length_us <= LIVE_RANGE_MAX_S * 1_000_000
+        && view.zoom.is_none()
+        && view.probe.status.check_count <= TARGETS_WITH_RUNS_MAX;
+    if is_live || !view.keeps_history {
         view.chosen = reader.history(&namespace, &name, period).await?;
     }
     Ok(probity_pages::probe(&reader.site, &view))
@@ -226,7 +273,7 @@ async fn about_probe(reader: &Reader, found: &api::Incident) -> Result<Incident,
     if probe.is_empty() {
         return Ok(view);
     }
-    view.probe = reader.one(namespace, probe, "").await.ok();
+    view.probe = read_probe(reader, namespace, probe).await.ok();
     if let Some((from, to)) = Incident::past(&found.whole.status) {
         let period = period_between(from.as_second() - BUCKET_S, to.as_second() + BUCKET_S);
         view.history = reader.history(namespace, probe, period).await?;

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use jiff::Timestamp;
 use probity_api::{History, Probe};
 use probity_coordinator_api::histories;
 use probity_coordinator_api::history::{HistoryOf, Period};
@@ -27,6 +28,8 @@ const UPTIMES_AT_ONCE_MAX: usize = 16;
 pub(super) const HOUR_S: i64 = 3_600;
 /// The shortest step of a history.
 pub(super) const BUCKET_S: i64 = Tier::MINUTES.width_us / 1_000_000;
+/// Each live update redraws a chart of up to this length.
+pub(super) const LIVE_RANGE_MAX_S: i64 = 4 * HOUR_S;
 /// The shortest range of a chart.
 const RANGE_MIN_S: i64 = RANGES[0].2 * 60;
 
@@ -40,22 +43,31 @@ pub(super) struct RangeQuery {
 }
 
 impl RangeQuery {
+    /// The range that the viewer has selected in a chart.
+    pub(super) fn zoom(&self) -> Option<(Timestamp, Timestamp)> {
+        let time = |second: u32| Timestamp::from_second(second.into()).ok();
+        Some((time(self.from?)?, time(self.to?)?)).filter(|(from, to)| from < to)
+    }
+
     /// Returns the requested time span of a chart, both as a name such as `24h` and as a `Period`.
     /// The name is empty if the request gives `from` and `to`.
     ///
-    /// The default is one day. For a younger probe, it is the shortest range that covers `age_s`.
-    pub(super) fn period(&self, age_s: i64) -> (&'static str, Period) {
-        if let (Some(from), Some(to)) = (self.from, self.to) {
-            return ("", period_between(from.into(), to.into()));
+    /// The default is 30 minutes, or else the shortest range with 30 runs.
+    pub(super) fn period(&self, interval_s: i64, age_s: i64) -> (&'static str, Period) {
+        if let Some((from, to)) = self.zoom() {
+            return ("", period_between(from.as_second() - BUCKET_S, to.as_second()));
         }
-        // The last step of a chart can be nearly empty.
-        let known_s = age_s.max(0) + BUCKET_S;
-        let wanted_s = known_s.min(24 * HOUR_S);
+        let wanted_s = 30 * interval_s.max(60);
         let chosen = RANGES.into_iter().find(|(word, ..)| *word == self.range);
         let usual = RANGES.into_iter().find(|(.., minutes)| minutes * 60 >= wanted_s);
-        let (word, _, minutes) = chosen.or(usual).unwrap_or(RANGES[0]);
+        let (word, _, minutes) = chosen.or(usual).unwrap_or(RANGES[RANGES.len() - 1]);
         // A range that is far longer than the probe's life would have needlessly long steps.
-        (word, Period { step_us: None, ..Period::newest((minutes * 60).min(2 * known_s), 0) })
+        let mut length_s = (minutes * 60).min(2 * (age_s.max(0) + BUCKET_S));
+        if length_s < LIVE_RANGE_MAX_S {
+            // The last step can be nearly empty.
+            length_s += BUCKET_S;
+        }
+        (word, Period { step_us: None, ..Period::newest(length_s, 0) })
     }
 }
 
@@ -198,9 +210,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn chart_of_a_new_probe_begins_at_15_minutes_and_grows_to_a_day() {
-        let ranges =
-            [0, 9, 11, 60, 200, 90_000].map(|age| RangeQuery::default().period(age * 60).0);
-        assert_eq!(ranges, ["15m", "15m", "1h", "3h", "24h", "24h"]);
+    fn default_range_has_room_for_30_runs() {
+        let ranges = [1, 60, 300, 3_600, 9_000_000].map(|s| RangeQuery::default().period(s, 0).0);
+        assert_eq!(ranges, ["30m", "30m", "3h", "7d", "90d"]);
     }
 }

@@ -34,13 +34,8 @@ pub(crate) async fn of_probe(
     if probe.status.alerts.is_none() && alerts.iter().all(|a| a.state == AlertState::Resolved) {
         for slo in sources.0.iter().skip(1) {
             let status = api.get::<Object<Slo>>(&api.item_path(Kind::SLO, slo)).await?.status;
-            alerts.extend(status.alerts.into_iter().flatten().map(|rule| AlertStep {
-                name: format!("{slo}/{}", rule.rule),
-                state: AlertState::Inactive,
-                holds: rule.held_by.clone(),
-                reach: Some(rule),
-                ..AlertStep::default()
-            }));
+            let rules = status.alerts.into_iter().flatten();
+            alerts.extend(rules.map(|rule| AlertStep::of_slo_rule(slo, rule)));
         }
     }
     let with_runs = read_runs(api, name, probe).await?;

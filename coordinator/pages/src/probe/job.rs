@@ -8,23 +8,24 @@ use crate::marks::ticks;
 use crate::times::{Now, ago, moment};
 use crate::words::text;
 
-/// Says when the job last reported. `name` begins the sentence.
-pub(super) fn last_report(name: &str, probe: &Probe, now: Now<'_>) -> Option<String> {
+/// Says when the job last reported.
+fn last_report(probe: &Probe, now: Now<'_>) -> Option<String> {
     let push = probe.push.as_ref()?;
     Some(match (push.started_at, push.last_report_at) {
-        (Some(at), _) => format!("{name} has been running since {}.", moment(at, now)),
-        (None, Some(at)) => format!("{name} last reported at {}.", moment(at, now)),
-        (None, None) => format!("{name} has not reported yet."),
+        (Some(at), _) => format!("It has been running since {}.", moment(at, now)),
+        (None, Some(at)) => format!("It last reported at {}.", moment(at, now)),
+        (None, None) => "It has not reported yet.".to_owned(),
     })
 }
 
 /// The sentences below the headline: the schedule, and what keeps Probity from watching the job.
-pub(super) fn schedule(probe: &Probe) -> Markup {
+pub(super) fn schedule(probe: &Probe, now: Now<'_>) -> Markup {
     html! {
         @if let Some(problem) = probe.push.as_ref().and_then(|push| push.problem.as_deref()) {
             "Probity cannot watch the job: " (text(problem)) ". "
         }
         "A job reports to this push check: " (text(&probe.target)) "."
+        @if let Some(sentence) = last_report(probe, now) { " " (sentence) }
     }
 }
 

@@ -1,6 +1,5 @@
-//! Draws a probe's uptime and its history charts. The charts share one time axis. They show the bad
-//! runs, the latency, the time spent in each phase of a run (such as connecting), and the results
-//! from each zone.
+//! Draws the history of a probe below its main chart: the uptime, the percentiles of the latency,
+//! the time spent in each phase of a run (such as connecting), and the counts of each zone.
 
 use jiff::Timestamp;
 use maud::{Markup, html};
@@ -10,12 +9,13 @@ use probity_proto::run_steps::PHASES;
 use crate::charts::{Axis, Plot, Shown, lane, readout, round_top, strip};
 use crate::downtime::Downtime;
 use crate::surroundings::Event;
-use crate::times::{Now, moment};
+use crate::times::Now;
 use crate::words::{count, duration, percent, text, thousands, zone_name};
 
 /// The ranges that a viewer can choose: the key in the URL, the label, and the length in minutes.
-pub const RANGES: [(&str, &str, i64); 7] = [
+pub const RANGES: [(&str, &str, i64); 8] = [
     ("15m", "15\u{a0}minutes", 15),
+    ("30m", "30\u{a0}minutes", 30),
     ("1h", "hour", 60),
     ("3h", "3\u{a0}hours", 3 * 60),
     ("24h", "24\u{a0}hours", 24 * 60),
@@ -70,12 +70,22 @@ pub(super) fn uptime(hours: &History, began: Timestamp, now: Now<'_>) -> Markup 
     }
 }
 
-/// Draws the chart of a probe's history. `range` names the period shown, and is a key of [`RANGES`]
-/// such as `24h`. An empty `range` means that the viewer selected a custom period by dragging over
-/// a chart.
-pub(super) fn chart(
+/// The uptime in one line, for the top of the page. A young probe has fewer periods.
+pub(super) fn uptime_line(hours: &History, began: Timestamp, now: Now<'_>) -> Markup {
+    let age_h = now.at.duration_since(began).as_hours();
+    let mut parts = Vec::new();
+    for (name, steps) in [("24\u{a0}h", 24), ("30\u{a0}d", 30 * 24), ("90\u{a0}d", 90 * 24)] {
+        parts.extend(hours.total.uptime(steps).map(|up| format!("{} ({name})", percent(up))));
+        if age_h < steps as i64 {
+            break;
+        }
+    }
+    html! { @if !parts.is_empty() { " Uptime: " (parts.join(", ")) "." } }
+}
+
+/// Draws the percentiles and the phases of the nearest zone.
+pub(super) fn latency_details(
     history: &History,
-    range: &str,
     events: &[Event],
     began: Timestamp,
     now: Now<'_>,
@@ -89,39 +99,9 @@ pub(super) fn chart(
     let steps_of = |zone: &Series| zone.p50_seconds.iter().flatten().count();
     let most = history.zones.iter().map(steps_of).max().unwrap_or(0);
     let steady = timed.filter(|(_, zone)| 10 * steps_of(zone) >= 9 * most);
-    let nearest = steady.min_by(|a, b| a.0.total_cmp(&b.0));
-    let has_zones = history.zones.len() > 1;
-    let lanes = html! {
-        (bad_runs(history, shown))
-        @if let Some((_, zone)) = nearest {
-            (latency(zone, shown, has_zones)) (phases(zone, shown))
-        }
-        @if has_zones { @for zone in &history.zones { (of_zone(zone, shown)) } }
-    };
-    html! {
-        section #chart {
-            div.hh {
-                h2 {
-                    @match RANGES.iter().find(|(word, ..)| *word == range) {
-                        Some(_) if began > history.from => { "Since " (moment(began, now)) }
-                        Some((_, name, _)) => { "Last " (name) }
-                        None => {
-                            (duration(axis.to - axis.from)) " from "
-                            (moment(if shown.0 > 0.0 { began } else { history.from }, now))
-                        }
-                    }
-                }
-                span.by role="group" aria-label="Range" {
-                    @for (word, ..) in RANGES {
-                        a href={ "?range=" (word) }
-                            aria-current=[(word == range).then_some("true")] { (word) }
-                    }
-                }
-                small.wideonly { "or drag over the chart" }
-            }
-            (axis.draw(now, "zoom", &lanes))
-        }
-    }
+    let Some((_, zone)) = steady.min_by(|a, b| a.0.total_cmp(&b.0)) else { return html! {} };
+    let lanes = html! { (latency(zone, shown, history.zones.len() > 1)) (phases(zone, shown)) };
+    html! { section { h2 { "Latency details" } (axis.draw(now, "zoom", &lanes)) } }
 }
 
 /// Shows a note if targets or files are missing from a history.
@@ -151,18 +131,6 @@ fn median(values: &Durations) -> Option<f64> {
 fn newest(values: &Durations) -> Markup {
     let last = values.iter().rev().flatten().next();
     readout(&last.map_or("–".to_owned(), |last| duration(*last)), values, duration)
-}
-
-fn bad_runs(history: &History, shown: Shown) -> Markup {
-    let (total, step_s) = (&history.total, history.step_seconds as f64);
-    let [good, bad] = [&total.good, &total.bad].map(|counts| counts.iter().sum::<u64>());
-    let (shares, sum) =
-        (total.bad_shares(), format!("{} of {}", thousands(bad), thousands(good + bad)));
-    // A step is red from 30 s of outage on, which is a tenth of a 5-minute step. For long steps,
-    // the threshold does not fall below `BAD_DAY`.
-    let drawing = strip(&shares, shown, (30.0 / step_s).max(BAD_DAY), 28, "Bad runs");
-    let name = html! { "Bad runs " small { "share in " (duration(step_s)) } };
-    lane(&name, &drawing, &readout(&sum, &shares, percent))
 }
 
 fn grid(top: f64) -> [(f64, String); 3] {
@@ -212,25 +180,6 @@ fn phases(zone: &Series, shown: Shown) -> Markup {
     let drawing = plot.draw("Latency by phase", &grid(plot.top)[2..], &areas, &html! {});
     let name = html! { "Phases " small { "of the mean run" } };
     html! { @if stack.len() > 1 { (lane(&name, &drawing, &values)) } }
-}
-
-/// Draws the latency and the bad runs that the probers in one location (zone) measured.
-///
-/// Each zone gets its own vertical scale, from 0 to twice its usual latency. A zone far from the
-/// target is always slower, and this should not look like a problem.
-fn of_zone(zone: &Series, shown: Shown) -> Markup {
-    let usual = median(&zone.p95_seconds);
-    let plot = Plot { steps: zone.good.len(), shown, top: 2.0 * usual.unwrap_or(1.0), height: 26 };
-    let height = |share: Option<f64>| Some(share.filter(|bad| *bad > 0.0)?.sqrt() * plot.top);
-    let bad: Vec<Option<f64>> = zone.bad_shares().into_iter().map(height).collect();
-    let paths = html! { (plot.area(&bad, "failed")) (plot.line(&zone.p95_seconds, "l1")) };
-    let label = format!("95th percentile and bad runs from {}", zone_name(zone));
-    let value = html! {
-        (newest(&zone.p95_seconds))
-        @if let Some(usual) = usual { " " small { "usual " (duration(usual)) } }
-    };
-    let drawing = plot.draw(&label, &[(plot.top / 2.0, String::new())], &paths, &html! {});
-    lane(&html! { (zone_name(zone)) " " small { "p95" } }, &drawing, &value)
 }
 
 /// Renders a table that counts each zone's runs in `history`. The columns are good, bad, excused

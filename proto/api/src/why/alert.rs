@@ -86,6 +86,17 @@ impl From<&Episode> for AlertStep {
 }
 
 impl AlertStep {
+    /// A rule of an SLO that has no active alert.
+    pub fn of_slo_rule(slo: &str, rule: AlertReach) -> AlertStep {
+        AlertStep {
+            name: format!("{slo}/{}", rule.rule),
+            state: AlertState::Inactive,
+            holds: rule.held_by.clone(),
+            reach: Some(rule),
+            ..AlertStep::default()
+        }
+    }
+
     /// Whether this is the alert of a probe's rule, for any of its targets.
     pub(super) fn is_of(&self, probe: &str, rule: &str) -> bool {
         self.name.starts_with(&format!("probe:{probe}/"))

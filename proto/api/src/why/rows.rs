@@ -1,6 +1,7 @@
 //! Puts an explanation into words. The texts are not escaped, and can quote a target's response.
 
-use jiff::Timestamp;
+use jiff::tz::TimeZone;
+use jiff::{Timestamp, Zoned};
 use probity_proto::{times, zone};
 
 use super::alert::AlertStep;
@@ -87,6 +88,7 @@ impl Topic {
 impl Why {
     /// The first line, such as `shop is DOWN since 14:16:05 UTC (4 min)`.
     pub fn headline(&self, now: Timestamp) -> String {
+        let now = &now.to_zoned(TimeZone::UTC);
         let is_firing = self.alerts.first().is_some_and(|a| a.state == AlertState::Firing);
         match (&self.check, self.explanation()) {
             (Some(check), Some(words)) if is_firing && check.verdict == Verdict::Up => {
@@ -100,6 +102,11 @@ impl Why {
 
     /// The entries, from the error to the notification.
     pub fn rows(&self, now: Timestamp) -> Vec<Row> {
+        self.local_rows(&now.to_zoned(TimeZone::UTC))
+    }
+
+    /// Like [`Why::rows`], with times in the time zone of `now`.
+    pub fn local_rows(&self, now: &Zoned) -> Vec<Row> {
         let mut rows = self.cause();
         if let Some(check) = &self.check {
             rows.extend(evaluation_rows(check, now));
@@ -155,17 +162,17 @@ impl Why {
     }
 }
 
-fn moment(at: Timestamp, now: Timestamp) -> String {
-    let day = |time: Timestamp| time.as_second().div_euclid(86_400);
-    let format = if day(at) == day(now) { "%H:%M:%S UTC" } else { "%Y-%m-%d %H:%M:%S UTC" };
+fn moment(at: Timestamp, now: &Zoned) -> String {
+    let at = at.to_zoned(now.time_zone().clone());
+    let format = if at.date() == now.date() { "%H:%M:%S %Z" } else { "%Y-%m-%d %H:%M:%S %Z" };
     at.strftime(format).to_string()
 }
 
-fn age(at: Timestamp, now: Timestamp) -> String {
-    times::duration(now.duration_since(at).as_secs().max(1).unsigned_abs() * 1_000_000)
+fn age(at: Timestamp, now: &Zoned) -> String {
+    times::duration(now.timestamp().duration_since(at).as_secs().max(1).unsigned_abs() * 1_000_000)
 }
 
-fn describe_check(check: &CheckStep, now: Timestamp) -> String {
+fn describe_check(check: &CheckStep, now: &Zoned) -> String {
     if let Some(until) = check.paused_until {
         return format!("{} is PAUSED until {}", check.name, moment(until, now));
     }
@@ -182,7 +189,7 @@ fn describe_check(check: &CheckStep, now: Timestamp) -> String {
     text
 }
 
-fn evaluation_rows(check: &CheckStep, now: Timestamp) -> Vec<Row> {
+fn evaluation_rows(check: &CheckStep, now: &Zoned) -> Vec<Row> {
     if let Some(why) = &check.unplaced {
         return vec![Row::Text(Topic::Runs, format!("none: {why}"))];
     }
@@ -195,7 +202,7 @@ fn evaluation_rows(check: &CheckStep, now: Timestamp) -> Vec<Row> {
     vec![Row::Runs(strips), Row::Text(Topic::Threshold, threshold)]
 }
 
-fn strip(timeline: &ZoneTimeline, now: Timestamp) -> Strip {
+fn strip(timeline: &ZoneTimeline, now: &Zoned) -> Strip {
     let runs = timeline.runs.iter().filter(|run| run.origin != RunOrigin::Repeats);
     let mut runs = Vec::from_iter(runs.rev().take(RUNS_MAX).cloned());
     runs.reverse();
@@ -217,7 +224,7 @@ fn strip(timeline: &ZoneTimeline, now: Timestamp) -> Strip {
     Strip { zone: zone::shown(&timeline.zone).to_owned(), runs, note }
 }
 
-fn describe_alert(alert: &AlertStep, now: Timestamp) -> String {
+fn describe_alert(alert: &AlertStep, now: &Zoned) -> String {
     let mut text = format!("{} is {}", alert.name, alert.state);
     text.extend(alert.since.map(|at| format!(" since {}", moment(at, now))));
     text.extend(alert.condition.iter().map(|condition| format!(" ({condition})")));
@@ -231,7 +238,7 @@ fn describe_alert(alert: &AlertStep, now: Timestamp) -> String {
     text
 }
 
-fn describe_holds(alert: &AlertStep, now: Timestamp) -> String {
+fn describe_holds(alert: &AlertStep, now: &Zoned) -> String {
     let holds = Vec::from_iter(alert.holds.iter().map(|hold| match hold.until {
         Some(until) => format!("{}, until {}", hold.what, moment(until, now)),
         None => hold.what.clone(),
@@ -239,7 +246,7 @@ fn describe_holds(alert: &AlertStep, now: Timestamp) -> String {
     if holds.is_empty() { "none".to_owned() } else { holds.join("\n") }
 }
 
-fn describe_notifications(alert: &AlertStep, now: Timestamp) -> String {
+fn describe_notifications(alert: &AlertStep, now: &Zoned) -> String {
     let lines = Vec::from_iter(alert.deliveries.iter().map(|one| describe_delivery(one, now)));
     let mut text = if lines.is_empty() { describe_routing(alert) } else { lines.join("\n") };
     if let Some(ack) = &alert.acknowledged {
@@ -259,7 +266,7 @@ fn describe_routing(alert: &AlertStep) -> String {
     format!("none; the alert is routed to {}", receivers.join(", "))
 }
 
-fn describe_delivery(delivery: &Delivery, now: Timestamp) -> String {
+fn describe_delivery(delivery: &Delivery, now: &Zoned) -> String {
     let receiver = &delivery.receiver;
     let error = if delivery.delivered { None } else { delivery.last_error.as_ref() };
     if delivery.covered {

@@ -1,0 +1,137 @@
+//! Tests of the top of a probe's page. They read the times back from the drawing.
+
+use jiff::Timestamp;
+use probity_api::{DownPeriod, History, Series};
+use serde_json::{Value, json};
+
+use super::charts::assert_has;
+use super::samples::{self, of, site, timeline};
+use crate::{ProbePage, Site, Zone, probe};
+
+fn at(clock: &str) -> Timestamp {
+    format!("2026-12-23T{clock}Z").parse().expect("a time")
+}
+
+/// A probe that is up, with these series, and with buckets from 02:40 on.
+fn view(zones: Value, bad: [u64; 7], outages: Vec<DownPeriod>) -> ProbePage {
+    let mut sample = samples::probe("checkout", "up");
+    sample["status"]["checks"][0]["evaluation"]["zones"] = zones;
+    let good = bad.map(|bad| 10 - bad).into();
+    let total = Series { zone: "fra".to_owned(), good, bad: bad.into(), ..Series::default() };
+    let zones = vec![total.clone()];
+    let chosen = History {
+        from: at("02:40:00"),
+        step_seconds: 300,
+        total,
+        zones,
+        outages,
+        ..History::default()
+    };
+    ProbePage {
+        probe: of(sample),
+        chosen,
+        range: "30m",
+        around: samples::around("v2"),
+        ..ProbePage::default()
+    }
+}
+
+fn number(tag: &str, name: &str) -> f64 {
+    let (_, rest) = tag.split_once(&format!(" {name}=\"")).expect(name);
+    rest.split(['"', '%']).next().and_then(|text| text.parse().ok()).expect(name)
+}
+
+/// The start and the end of each shape of a class in the main chart, in seconds after 03:00.
+fn drawn(view: &ProbePage, class: &str) -> Vec<[f64; 2]> {
+    let page = probe(&site(), view);
+    let (chart, _) = page.split_once("id=\"failure\"").expect("a section");
+    let [from, to] = ["data-from", "data-to"].map(|name| number(chart, name));
+    let time = |x: f64| from + x / 100.0 * (to - from) - at("03:00:00").as_second() as f64;
+    let start = format!("<rect class=\"{class}\"");
+    let ends = |tag: &str| [number(tag, "x"), number(tag, "x") + number(tag, "width")].map(time);
+    chart.split(start.as_str()).skip(1).map(ends).collect()
+}
+
+#[track_caller]
+fn assert_covers(shapes: &[[f64; 2]], from: f64, to: f64) {
+    // The gap beside a bar is 3 s wide.
+    assert!((shapes[0][0] - from).abs() < 4.0, "{shapes:?}");
+    assert!((shapes[shapes.len() - 1][1] - to).abs() < 4.0, "{shapes:?}");
+}
+
+#[test]
+fn outage_before_the_series_has_its_own_times_and_not_those_of_its_bucket() {
+    let outage = DownPeriod {
+        start: at("03:02:10"),
+        end: at("03:03:10"),
+        down_seconds: 60.0,
+        ..DownPeriod::default()
+    };
+    for zones in [json!([]), json!([timeline("fra", "....")])] {
+        let shown = view(zones, [0, 0, 0, 0, 2, 0, 0], vec![outage.clone()]);
+
+        assert_covers(&drawn(&shown, "band outage"), 130.0, 190.0);
+        assert_covers(&drawn(&shown, "r-bad"), 130.0, 190.0);
+        assert_covers(&drawn(&shown, "r-good"), -1_080.0, 720.0);
+        assert!(drawn(&shown, "r-mixed").is_empty());
+    }
+}
+
+#[test]
+fn single_failed_run_in_the_series_does_not_colour_its_bucket() {
+    let shown = view(json!([timeline("fra", ".x....")]), [0, 0, 0, 0, 0, 1, 0], Vec::new());
+
+    assert_covers(&drawn(&shown, "r-bad"), 570.0, 600.0);
+    assert!(drawn(&shown, "r-mixed").is_empty());
+}
+
+#[test]
+fn failed_run_without_a_known_time_marks_its_bucket_and_is_not_an_outage() {
+    let shown = view(json!([]), [0, 0, 0, 0, 1, 0, 0], Vec::new());
+
+    assert_covers(&drawn(&shown, "r-mixed"), 0.0, 300.0);
+    assert!(drawn(&shown, "band outage").is_empty());
+}
+
+#[test]
+fn current_outage_is_drawn_before_the_history_has_it() {
+    let mut shown = view(json!([timeline("fra", "xx")]), [0; 7], Vec::new());
+    let checks = shown.probe.status.checks.as_mut().expect("checks");
+    checks[0].outage = Some(of(samples::outage("failing", 480)));
+
+    assert_covers(&drawn(&shown, "band outage"), 240.0, 720.0);
+    assert_has(&probe(&site(), &shown), &["Down since 03:04:00"]);
+}
+
+#[test]
+fn probe_explains_its_failure_and_its_alert_in_the_time_zone_of_the_viewer() {
+    let alerts = of(json!({"items": [samples::alert("probe:checkout/down", "page")]}));
+    let shown =
+        ProbePage { probe: of(samples::probe("checkout", "down")), alerts, ..ProbePage::default() };
+    let zone = Zone::from(jiff::tz::TimeZone::fixed(jiff::tz::offset(9)));
+
+    let page = probe(&Site { zone, ..site() }, &shown);
+
+    assert_has(
+        &page,
+        &[
+            "<h1>checkout</h1>",
+            "<code>pool exhausted</code>",
+            "the last 6 runs failed",
+            "probe:checkout/down is firing since 12:04:00",
+            "delivered to oncall at 12:04:00",
+        ],
+    );
+}
+
+#[test]
+fn recovered_probe_still_shows_its_latest_failure() {
+    let mut sample = samples::probe("checkout", "up");
+    for voter in sample["status"]["checks"][0]["probers"].as_array_mut().expect("a list") {
+        voter["lastReason"] = json!("good");
+    }
+
+    let page = probe(&site(), &ProbePage { probe: of(sample), ..ProbePage::default() });
+
+    assert_has(&page, &["<code>pool exhausted</code>", "<dt>Time</dt>"]);
+}
