@@ -44,8 +44,8 @@ def test_pointer(test, cluster):
     test.expect("the newest latency is shown", browser.text(".outs b").endswith("s"))
     act(browser, "pointer", [move_to(browser, 0.25)])
     test.expect("the pointer shows its time", ":" in browser.text("#pointer"))
-    test.expect("the chart begins with the probe", browser.text("#chart h2").startswith("Since"))
     length = shown_seconds(browser)
+    test.expect("the chart begins with the probe", length < 3 * 3600)
 
     press, release = ({"type": kind, "button": 0} for kind in ("pointerDown", "pointerUp"))
     act(browser, "pointer", [press, move_to(browser, 0.75), release])
@@ -70,6 +70,7 @@ def test_updates(test, cluster):
     for _ in range(2):
         browser.run("return new Promise(done => addEventListener('updated', () => done(true)))")
         test.expect("the chart stays", "Latency" in browser.text("#history"))
+        test.expect("the uptime stays", "%" in browser.text("#uptime"))
     wait_for("new runs in the history", lambda: browser.text("#zones") != first)
 
 

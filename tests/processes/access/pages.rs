@@ -75,6 +75,7 @@ fn people_read_the_pages_and_acknowledge_what_they_may() {
 
     for (status, paths) in [
         ("200", &["/", "/?by=team&q=x", "/slos", "/incidents", "/gamedays", incident][..]),
+        ("200", &["/probes?q=door&page=9", "/?status=down", "/probes/default/door"]),
         (
             "404",
             &[
