@@ -179,12 +179,12 @@ impl<'a> Handling<'a> {
             Some(hold) => html! { "Notifications are held back by " (text(&hold.what)) "." },
             None if self.has_ended_untold() => html! { "No receiver was notified." },
             None if self.receivers.is_empty() => html! { "No receiver gets it." },
-            None => html! { "No receiver has accepted it yet." },
+            None => html! { "No receiver has been notified yet." },
         }
     }
 
     /// Returns one pair for each receiver. The flag is true if the receiver accepted the alert. The
-    /// markup is a sentence for the viewer, such as `PagerDuty accepted it at 03:04.`
+    /// markup is a sentence for the viewer, such as `PagerDuty was notified at 03:04.`
     pub(crate) fn receivers(&self, now: Now<'_>) -> Vec<(bool, Markup)> {
         let describe = |delivery: &&Delivery| {
             let last = delivery.delivered_at.filter(|_| delivery.delivered);
@@ -192,7 +192,7 @@ impl<'a> Handling<'a> {
                 (text(&delivery.receiver))
                 @match (delivery.first_delivered_at.or(last), self.held_by.first()) {
                     (Some(at), _) => {
-                        " accepted it at " (moment(at, now))
+                        " was notified at " (moment(at, now))
                         @if !delivery.delivered && let Some(error) = &delivery.last_error {
                             ", but not the newest message: " (text(error))
                         }
@@ -202,7 +202,7 @@ impl<'a> Handling<'a> {
                         " is not notified: " (text(&hold.what))
                     }
                     _ if delivery.suppressed => " is not notified now",
-                    _ if delivery.last_error.is_none() => " has not accepted it yet",
+                    _ if delivery.last_error.is_none() => " has not been notified yet",
                     _ => { " did not accept it: " (optional(&delivery.last_error)) }
                 }
                 "."

@@ -303,7 +303,7 @@ fn probers(checks: &[Check], now: Now<'_>) -> Markup {
         section {
             h2 { "Probers" }
             table.t.probers {
-                thead { tr { th { "Prober" } th { "Newest runs" } th { "Newest" } } }
+                thead { tr { th { "Prober" } th { "Recent runs" } th { "Latest" } } }
                 tbody {
                     @for voter in voters().take(SHOWN) {
                         tr {

@@ -8,7 +8,7 @@ use probity_proto::text::printable_lines;
 use crate::controls::Permissions;
 use crate::search::Search;
 use crate::times::{Now, Zone, clock};
-use crate::words::{capitalized, count, duration, text, thousands};
+use crate::words::{capitalized, count, duration, text};
 
 /// The data that all pages share: the cluster's status and the viewer's settings.
 #[derive(Debug, Clone, Default)]
@@ -259,7 +259,6 @@ fn footer(site: &Site) -> Markup {
     let coordinators = count(status.members.len() as u64, "coordinator");
     let probers = &status.probers;
     let healthy = probers.alive.saturating_sub(probers.sick);
-    let runs = &status.runs;
     html! {
         footer {
             span.age { "Live, " (duration(as_of.age_seconds)) " old" }
@@ -270,15 +269,11 @@ fn footer(site: &Site) -> Markup {
                     span { (coordinators) ", health not known here" }
                 }
                 span { (healthy) " of " (count(probers.total, "prober")) " healthy" }
-                @if runs.planned > 0 {
-                    @let planned = thousands(runs.planned);
-                    span { (runs.unexplained) " of " (planned) " runs unexplained" }
-                }
             }
             @if let Some(halt) = &status.halt {
                 span { b { "Faults are halted: " (text(&halt.reason)) } }
             }
-            button.link popovertarget="keys" { "Keys" }
+            button.link popovertarget="keys" { "Shortcuts" }
             a href="/login" { "Your login" }
         }
     }
@@ -297,7 +292,7 @@ fn patterns() -> Markup {
 fn keys() -> Markup {
     html! {
         div #keys popover {
-            h2 { "Keys" }
+            h2 { "Shortcuts" }
             p { kbd { "/" } " search" }
             p { kbd { "j" } " " kbd { "k" } " next and previous row" }
             p { kbd { "Enter" } " open the row" }

@@ -61,7 +61,7 @@ pub(super) fn pause_dialog(may: &Permissions, probe: &Metadata) -> Markup {
                     input type="hidden" name="namespace" value=(probe.namespace);
                     input type="hidden" name="selector" value=(probe.name);
                     input type="checkbox" hidden checked name="pauseProbing";
-                    (duration_field("For", "1h"))
+                    (duration_field("Duration", "1h"))
                     label { "Reason" input name="reason"; }
                     button.btn.main { "Pause" }
                 }

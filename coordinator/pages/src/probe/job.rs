@@ -33,7 +33,7 @@ pub(super) fn schedule(probe: &Probe, now: Now<'_>) -> Markup {
 pub(crate) fn reports(probe: &Probe, now: Now<'_>) -> Markup {
     let push = probe.push.clone().unwrap_or_default();
     let times = [
-        ("Newest", push.last_report_at),
+        ("Latest", push.last_report_at),
         ("Started", push.started_at),
         ("Next due", push.expected_at),
         ("Late after", push.late_at),

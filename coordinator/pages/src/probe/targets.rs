@@ -14,7 +14,7 @@ use crate::words::{optional, percent, text, thousands};
 
 const SHOWN: usize = 100;
 const COLUMNS: [&str; 6] =
-    ["Target", "For", "Up in 24 h", "Up in 30 days", "Certificate", "Newest bad run"];
+    ["Target", "Duration", "Uptime, 24 h", "Uptime, 30 d", "Certificate", "Latest failure"];
 
 /// The uptime of one target. `None`: there were no runs.
 #[derive(Debug, Clone, Copy, Default)]
