@@ -69,7 +69,7 @@ fn ci_announces_changes_with_a_token_or_a_certificate_and_can_do_nothing_else() 
         (&with_token[..], json!({"text": "x", "for": "web"}), "400", "expected Service/NAME"),
         (&with_token[..], json!({"text": "x", "url": "wiki"}), "400", "invalid URL"),
         (&["--cacert", &ca, "-H", &reading][..], deploy.clone(), "403", "annotator"),
-        (&["--cacert", &ca][..], deploy.clone(), "401", "--annotate"),
+        (&["--cacert", &ca][..], deploy.clone(), "401", "--role annotator"),
     ];
     for (options, body, status, why) in refusals {
         let answer = post(&url(0), options, &body);
