@@ -87,7 +87,7 @@ def test_report(test, cluster, name):
     cluster.command("gameday", "report", name, "--html", str(path), check=False)
     test.browser.open(path.as_uri())
     test.check("report")
-    for lane in ("Fault", "runs by prober", "its verdict", "Burn rate", "Alert", "demo-pager"):
+    for lane in ("Fault", "runs by prober", "status", "Burn rate", "Alert", "demo-pager"):
         test.expect(f"the report has the lane {lane}", lane in test.browser.text(".axis"))
     for what, selector in (("bad runs", ".tick .b"), ("burn rates", ".plot .l1")):
         is_drawn = test.browser.run(f"return document.querySelector('{selector}').getBBox().height > 0")

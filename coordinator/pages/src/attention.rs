@@ -194,7 +194,7 @@ impl<'a> Handling<'a> {
                     (Some(at), _) => {
                         " was notified at " (moment(at, now))
                         @if !delivery.delivered && let Some(error) = &delivery.last_error {
-                            ", but not the newest message: " (text(error))
+                            ", but not of the latest change: " (text(error))
                         }
                     }
                     _ if delivery.covered => " knows it from an earlier alert",

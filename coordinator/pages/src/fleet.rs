@@ -98,7 +98,7 @@ pub fn fleet(site: &Site, fleet: &Fleet) -> String {
         }
         section {
             h2 { "Run accounting" }
-            dl.facts {
+            dl.steps {
                 div { dt { "Planned runs" } dd { (thousands(site.status.runs.planned)) } }
                 div { dt { "Unexplained runs" } dd { (site.status.runs.unexplained) } }
             }

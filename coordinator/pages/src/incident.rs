@@ -84,7 +84,7 @@ fn for_whom(site: &Site, view: &Incident) -> Markup {
     let zones = html! {
         @for zone in &view.history.zones {
             @let shares = zone.bad_shares();
-            @let value = html! { (readout("share of", &shares, percent)) " bad runs" };
+            @let value = html! { (readout("", &shares, percent)) " error rate" };
             @let name = if site.is_one_host { "All runs".to_owned() } else { zone_name(zone) };
             (lane(&html! { (name) }, &strip(&shares, axis.shown, 0.01, 20, &name), &value))
         }
@@ -97,7 +97,7 @@ fn for_whom(site: &Site, view: &Incident) -> Markup {
                 h2 { (title) small { (place(probe)) } }
                 (runs_by_prober(site, failing_check(view.checks(probe))))
                 @let interval = duration(view.around.interval_seconds);
-                p.note { "A run every " (interval) ", newest last." }
+                p.note { "A run every " (interval) ", latest last." }
             } @else {
                 @let bad = view.outage().map(|outage| outage.bad_runs).filter(|bad| *bad > 0);
                 h2 { (title) @if let Some(bad) = bad { small { (count(bad, "bad run")) } } }

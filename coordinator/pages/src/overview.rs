@@ -246,7 +246,7 @@ fn more(site: &Site, view: &Overview, found: &Findings<'_>) -> Markup {
         } @else if view.down > 0 {
             "Nobody was paged. "
         } @else if found.urgent.is_empty() && let Some(newest) = view.incidents.items.first() {
-            "The newest incident opened at " (moment(newest.status.opened_at, now)) ". "
+            "The latest incident opened at " (moment(newest.status.opened_at, now)) ". "
         }
         @if healthy < view.total {
             (thousands(healthy as u64)) " of " (total)

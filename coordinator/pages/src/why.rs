@@ -49,7 +49,7 @@ impl Steps {
         let run = why.check.as_ref().and_then(|check| check.failure.as_ref());
         html! {
             h2 { "Latest failure" }
-            @if self.failure.is_empty() { p.dim { "No recent run has failed." } }
+            @if self.failure.is_empty() { p.dim { "No details of a failed run are stored." } }
             dl.steps {
                 (entries(&self.failure))
                 @if let Some(run) = run {

@@ -231,7 +231,7 @@ fn deliveries(axis: &Axis, day: &GameDay) -> Markup {
     }
     html! {
         @for (receiver, places) in receivers {
-            @let accepted = format!("accepted {}", count(places.len() as u64, "message"));
+            @let accepted = format!("received {}", count(places.len() as u64, "message"));
             @let flags = html! {
                 svg.flags height="20" role="img" aria-label=(accepted) {
                     @for x in places {

@@ -62,7 +62,7 @@ pub fn zones(site: &Site, table: &ZoneTable, alerts: &List<Alert>, words: &str) 
                 (grid(table, site.now()))
             }
             p.note {
-                "A time is that of the newest run. A dash: the check does not run there. "
+                "A time is that of the latest run. A dash: the check does not run there. "
                 "A zone in which a check never worked does not count."
             }
         }
