@@ -151,7 +151,8 @@ fn bars(axis: &Axis, zone: &Lane<'_>) -> Markup {
                 @let width = axis.x(time.end) - axis.x(time.start);
                 @let height = level.height() * 3 / 4;
                 rect class=(level.class()) x=(pc(axis.x(time.start) + 0.1 * width)) y=(18 - height)
-                    width=(pc((0.8 * width).max(BAR_MIN))) height=(height) rx="2" {}
+                    width=(pc((0.8 * width).max(BAR_MIN))) height=(height) rx="2"
+                    data-thin[*level == Level::Bad && width < 2.0 * BAR_MIN] {}
             }
         }
     };
