@@ -19,7 +19,7 @@ const OPEN_US: i64 = 15 * MINUTE_US;
 const OUTAGES_MAX: usize = 100;
 /// An outage continues across a time without results, such as a restart, of at most this length.
 const GAP_US_MAX: i64 = HOUR_US;
-/// An outage counts as ongoing while its next result is overdue by at most this long.
+/// If the failing probers fall silent, good runs of any other end their outage after this long.
 const OVERDUE_US_MAX: i64 = 2 * MINUTE_US;
 const WHOLE_PPM: i64 = 1_000_000;
 
@@ -85,14 +85,27 @@ pub(crate) fn read_open(record: &OpenHistoryRecord, tier: Tier, now: i64) -> Tim
     times
 }
 
-/// Whether an outage ends only because a failing prober has not reported its next run yet.
+/// Whether an outage ends only because its results do, and a further bad run would continue it.
 fn is_ongoing(outage: &DownSpan, timeline: &Timeline<'_>, now: i64) -> bool {
-    timeline.latest().any(|stretch| {
-        let known_us = stretch.until_us.min(now);
-        stretch.is_outage()
-            && known_us / 1_000 == outage.until_ms
-            && now - known_us <= OVERDUE_US_MAX
-    })
+    let all = timeline.aligned();
+    let end_us = outage.until_ms * 1_000;
+    let has_recovered = |zone: &[u8]| {
+        all.iter().filter(|s| !s.is_bad).any(|good| {
+            (good.zone == zone && good.from_us >= end_us)
+                || good.last_us - good.from_us.max(end_us) > OVERDUE_US_MAX
+        })
+    };
+    let mut last = all.iter().filter(|s| s.until_us.min(now) / 1_000 == outage.until_ms);
+    now - end_us <= GAP_US_MAX && last.any(|s| s.is_bad && !has_recovered(s.zone))
+}
+
+/// Whether bad runs follow an outage of their zone without a good run in between. After a restart
+/// or an edit, a single one is then enough.
+fn resumes_outage(next: &Stretch<'_>, all: &[Stretch<'_>]) -> bool {
+    let earlier = || all.iter().filter(|s| s.zone == next.zone && s.from_us < next.from_us);
+    let last_good_us = earlier().filter(|s| !s.is_bad).map(|s| s.last_us).max();
+    let mut open = earlier().filter(|s| s.is_outage() && Some(s.last_us) > last_good_us);
+    next.is_bad && open.any(|s| (0..=GAP_US_MAX).contains(&(next.from_us - s.until_us)))
 }
 
 /// Moves the time before `until_us` from the timeline into the times.
@@ -134,8 +147,13 @@ fn count(times: &mut Times, tier: Tier, timeline: &Timeline<'_>, until_us: i64, 
     let mut edges: Vec<i64> = edges.map(|at_us| at_us.max(from_us).min(until_us)).collect();
     edges.sort_unstable();
     edges.dedup();
+    let in_outage = Vec::from_iter(stretches.iter().map(|stretch| match cutoff {
+        Cutoff::EachPeriod => stretch.is_outage() || resumes_outage(stretch, &stretches),
+        Cutoff::Timeline => stretch.is_outage(),
+    }));
     for pair in edges.windows(2) {
-        let standing = stretches.iter().filter(|s| (s.from_us..s.until_us).contains(&pair[0]));
+        let all = stretches.iter().zip(in_outage.iter().copied());
+        let standing = all.filter(|(s, _)| (s.from_us..s.until_us).contains(&pair[0]));
         let start_us = pair[0].max(pair[1] - tier.span_us_max);
         count_period(times, tier, standing, start_us / 1_000..pair[1] / 1_000);
     }
@@ -166,7 +184,6 @@ impl Probers {
     fn add(&mut self, stretch: &Stretch<'_>) {
         self.all += 1;
         self.bad += i64::from(stretch.is_bad);
-        self.in_outage += i64::from(stretch.is_outage());
     }
 
     fn down_ppm(&self) -> i64 {
@@ -174,16 +191,19 @@ impl Probers {
     }
 }
 
+/// `standing` has the stretches of the period, and whether each is part of an outage.
 fn count_period<'a>(
     times: &mut Times,
     tier: Tier,
-    standing: impl Iterator<Item = &'a Stretch<'a>>,
+    standing: impl Iterator<Item = (&'a Stretch<'a>, bool)>,
     period_ms: Range<i64>,
 ) {
     let mut zones: BTreeMap<&[u8], Probers> = BTreeMap::new();
     let mut labels: BTreeMap<&[u8], Probers> = BTreeMap::new();
-    for stretch in standing {
-        zones.entry(stretch.zone).or_default().add(stretch);
+    for (stretch, is_in_outage) in standing {
+        let zone = zones.entry(stretch.zone).or_default();
+        zone.add(stretch);
+        zone.in_outage += i64::from(is_in_outage);
         labels.entry(stretch.label).or_default().add(stretch);
     }
     if zones.is_empty() || period_ms.is_empty() {
@@ -278,12 +298,47 @@ mod tests {
         for (record, now_s, expected) in [
             (&failing, 98, true),
             (&failing, 110, true),
-            (&failing, 300, false),
+            (&failing, 300, true),
+            (&failing, 4_000, false),
             (&recovered, 102, false),
         ] {
             let times = read_open(record, Tier::HOURS, now_s * SECOND_US);
 
             assert_eq!(times.is_ongoing, expected, "at {now_s} s");
         }
+    }
+
+    #[test]
+    fn first_run_after_a_restart_or_an_edit_decides_whether_the_outage_lasts() {
+        for (case, prober, zone, is_bad, runs_s, expected) in [
+            ("restart", b"a", b"eu", true, [115, 115], (true, 117)),
+            ("long restart", b"a", b"eu", true, [900, 900], (true, 902)),
+            ("recovery in a restart", b"a", b"eu", false, [115, 115], (false, 100)),
+            ("new prober fails", b"b", b"eu", true, [100, 100], (true, 102)),
+            ("new prober succeeds", b"b", b"eu", false, [100, 100], (false, 100)),
+            ("good zone reports first", b"b", b"us", false, [900, 900], (true, 100)),
+            ("only a good zone is left", b"b", b"us", false, [0, 300], (false, 100)),
+        ] {
+            let mut record = record_of(&[(true, 10, 100)]);
+            let mut timeline = Timeline::read(&record.timeline);
+            let [from_us, last_us] = runs_s.map(|s: i64| s * SECOND_US);
+            let until_us = last_us + 5 * SECOND_US;
+            timeline.add(Stretch { prober, label: zone, zone, is_bad, from_us, last_us, until_us });
+            record.timeline = timeline.write();
+
+            let times = read_open(&record, Tier::HOURS, last_us + 2 * SECOND_US);
+
+            let end_s = times.outages.last().expect("an outage").until_ms / 1_000;
+            assert_eq!((times.is_ongoing, end_s), expected, "{case}");
+        }
+    }
+
+    #[test]
+    fn single_bad_run_after_a_recovery_does_not_resume_the_outage() {
+        let record = record_of(&[(true, 10, 100), (false, 100, 105), (true, 120, 125)]);
+
+        let times = read_open(&record, Tier::HOURS, 122 * SECOND_US);
+
+        assert_eq!((times.is_ongoing, times.outages.len()), (false, 1));
     }
 }

@@ -1,6 +1,5 @@
 //! The newest results of a check, as stretches of time in which one prober had one outcome.
 
-use std::collections::BTreeSet;
 use std::ops::Range;
 
 use probity_proto::times::MINUTE_US;
@@ -118,12 +117,6 @@ impl<'a> Timeline<'a> {
         gaps.sort_by_key(|gap| gap.start);
         gaps.dedup();
         gaps
-    }
-
-    /// The latest stretch of each prober.
-    pub(super) fn latest(&self) -> impl Iterator<Item = &Stretch<'a>> {
-        let mut seen = BTreeSet::new();
-        self.stretches.iter().rev().filter(move |stretch| seen.insert(stretch.prober))
     }
 
     /// The stretches, with each change dated by the first prober that saw it. The others had no run
