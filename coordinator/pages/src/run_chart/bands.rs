@@ -32,6 +32,14 @@ impl Band<'_> {
     pub(super) fn overlaps(&self, time: &Range<f64>) -> bool {
         self.from < time.end && time.start < self.to
     }
+
+    /// Whether a time lies in this outage, and outside its gaps.
+    pub(super) fn has_results_at(&self, source: &Source<'_>, at: f64) -> bool {
+        let own = source.history.outages.iter().filter(|outage| outage.target == self.target);
+        let mut gaps = own.flat_map(|outage| &outage.gaps);
+        (self.from..self.to).contains(&at)
+            && !gaps.any(|gap| (seconds(gap.start)..seconds(gap.end)).contains(&at))
+    }
 }
 
 /// The outages in a time, longest first.
@@ -74,10 +82,9 @@ fn recorded<'a>(source: &Source<'a>) -> Vec<Band<'a>> {
         let up_s = outage.watched_seconds() - down_s;
         let is_whole = up_s <= down_s.min(2.0 * source.interval_s);
         let extent = if is_whole { Extent::Down } else { Extent::Partial };
-        for part in outage.parts() {
-            let [from, to] = [part.start, part.end].map(seconds);
-            bands.push(Band { target: &outage.target, extent, from, to });
-        }
+        // The band includes the gaps, as the periods of the evaluator do.
+        let [from, to] = [outage.start, outage.end].map(seconds);
+        bands.push(Band { target: &outage.target, extent, from, to });
     }
     bands
 }

@@ -118,7 +118,7 @@ impl<'a> Results<'a> {
 
     fn tally(&self, source: &Source<'_>, time: &Range<f64>, bands: &[Band<'_>]) -> Tally {
         let middle = time.start.midpoint(time.end);
-        let around = bands.iter().filter(|band| (band.from..band.to).contains(&middle));
+        let around = bands.iter().filter(|band| band.has_results_at(source, middle));
         let extent = around.map(|band| band.extent).min();
         let mut tally = Tally::default();
         for (_, run) in self.runs_in(time) {

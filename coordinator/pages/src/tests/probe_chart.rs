@@ -1,7 +1,7 @@
 //! Tests of the top of a probe's page. They read the times back from the drawing.
 
 use jiff::Timestamp;
-use probity_api::{DownPeriod, History, Series};
+use probity_api::{DownPeriod, History, OutageGap, Series};
 use serde_json::{Value, json};
 
 use super::charts::assert_has;
@@ -134,4 +134,26 @@ fn recovered_probe_still_shows_its_latest_failure() {
     let page = probe(&site(), &ProbePage { probe: of(sample), ..ProbePage::default() });
 
     assert_has(&page, &["<code>pool exhausted</code>", "<dt>Time</dt>"]);
+}
+
+#[test]
+fn full_outage_across_a_restart_is_one_red_band() {
+    let outage = DownPeriod {
+        start: at("03:01:00"),
+        end: at("03:06:00"),
+        down_seconds: 180.0,
+        gaps: vec![OutageGap { start: at("03:03:00"), end: at("03:05:00") }],
+        ..DownPeriod::default()
+    };
+    // After an edit, the period of the zone begins later than the outage.
+    for start in ["03:01:00", "03:02:30"] {
+        let mut zone = timeline("fra", "....");
+        zone["failingPeriods"] = json!([{"start": at(start), "end": at("03:06:10")}]);
+        let shown = view(json!([zone]), [0, 0, 0, 0, 4, 2, 0], vec![outage.clone()]);
+
+        let page = probe(&site(), &shown).replace('\u{a0}', " ");
+
+        assert_covers(&drawn(&shown, "band outage"), 60.0, 360.0);
+        assert!(page.contains("Down for 5 min") && !page.contains("Degraded for"), "{page}");
+    }
 }
