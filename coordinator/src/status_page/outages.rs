@@ -62,10 +62,15 @@ fn merge(group: &[Member<'_>], probes: &[History]) -> ServiceOutage {
         worst_seconds = worst_seconds.max(down_seconds);
     }
     let seconds = if is_estimate { worst_seconds } else { covered_seconds(group) };
+    let has_gap = !is_estimate && end.duration_since(start).as_secs_f64() - seconds >= 1.0;
+    let seconds = Downtime { seconds, ..Downtime::default() }.whole_seconds();
+    // Both numbers add up to the difference of the times as the page prints them.
+    let rest = end.as_second().abs_diff(start.as_second()).saturating_sub(seconds);
     ServiceOutage {
         start,
         end,
-        seconds: Downtime { seconds, ..Downtime::default() }.whole_seconds(),
+        seconds,
+        no_data_seconds: if has_gap { rest } else { 0 },
         is_ongoing,
         is_partial: !is_down,
         is_estimate,
@@ -131,5 +136,20 @@ mod tests {
         assert_eq!(found[0].start.as_second(), 3_000);
         let json = serde_json::to_string(&found).expect("JSON");
         assert!(!json.contains("internal"), "{json}");
+    }
+
+    #[test]
+    fn length_and_time_without_data_add_up_to_the_times() {
+        let [start, end] =
+            [126_300, 140_100].map(|ms| Timestamp::from_millisecond(ms).expect("a time"));
+        for (outages, expected) in [(&[[100, 161]][..], (47, 14)), (&[[100, 161]; 2][..], (61, 0))]
+        {
+            let mut history = probe(outages);
+            history.outages[0].gaps.push(probity_api::OutageGap { start, end });
+
+            let found = of_service(&[history]);
+
+            assert_eq!((found[0].seconds, found[0].no_data_seconds), expected);
+        }
     }
 }

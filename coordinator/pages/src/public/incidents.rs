@@ -3,6 +3,7 @@
 use super::model::{PublicStatus, Service, ServiceOutage, ServiceState};
 use crate::downtime::Downtime;
 use crate::times::{Now, Zone};
+use crate::words::duration;
 
 /// An outage with its service.
 pub(super) struct Incident<'a> {
@@ -30,7 +31,8 @@ impl Incident<'_> {
             return format!("{name} is {state}.");
         }
         let length = Downtime { seconds: seconds as f64, is_estimate, ..Downtime::default() };
-        format!("{name} was {state} for {}.", length.words())
+        let at_least = if self.outage.no_data_seconds > 0 { "at least " } else { "" };
+        format!("{name} was {state} for {at_least}{}.", length.words())
     }
 
     /// The start and the end. The text does not depend on the day on which it is read.
@@ -46,6 +48,9 @@ impl Incident<'_> {
             format!("Since {before}{start} {}.{test}", then.format(outage.start, "%Z"))
         } else if outage.is_estimate {
             format!("Between {start} and {end}.{test}")
+        } else if outage.no_data_seconds > 0 {
+            let gap = duration(outage.no_data_seconds as f64);
+            format!("From {before}{start} to {end}, including {gap} without data.{test}")
         } else {
             format!("From {before}{start} to {end}.{test}")
         }

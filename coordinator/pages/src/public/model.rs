@@ -103,6 +103,8 @@ pub struct ServiceOutage {
     pub end: Timestamp,
     /// The length, without times that have no results.
     pub seconds: u64,
+    /// The rest of the time from `start` to `end`, which has no results. 0 for an estimate.
+    pub no_data_seconds: u64,
     /// Whether it still lasts.
     pub is_ongoing: bool,
     /// Whether some targets or zones worked.

@@ -100,6 +100,19 @@ fn status_page_and_feed_list_only_finished_outages_as_past() {
 }
 
 #[test]
+fn outage_says_why_it_is_shorter_than_its_times() {
+    let one = ServiceOutage { seconds: 47, no_data_seconds: 14, ..outage(55, 61) };
+    let status = shop_status(ServiceState::Working, vec![one]);
+    let zone = Zone::default();
+
+    for page in [status_page(&status, &zone, "a.css"), status_feed(&status, &zone)] {
+        let page = page.replace('\u{a0}', " ");
+        assert!(page.contains("Shop was down for at least 47 s."), "{page}");
+        assert!(page.contains("00:00:55 to 00:01:56 UTC, including 14 s without data."), "{page}");
+    }
+}
+
+#[test]
 fn outage_keeps_its_id_in_the_feed_when_it_ends() {
     for one in [ServiceOutage { is_ongoing: true, ..outage(60, 10) }, outage(60, 155)] {
         let feed = status_feed(&shop_status(ServiceState::Down, vec![one]), &Zone::default());
