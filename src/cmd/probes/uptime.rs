@@ -67,7 +67,7 @@ fn outages(report: &UptimeReport, first_column: usize) -> Table {
             cell(&probe.namespace),
             cell(&probe.name),
             report.local_time(outage.start),
-            report.local_time(outage.end),
+            if outage.is_ongoing { "ongoing".to_owned() } else { report.local_time(outage.end) },
             duration(outage.own_down_seconds()),
             cell(outage.remark()),
             cell(&outage.target),
@@ -76,4 +76,26 @@ fn outages(report: &UptimeReport, first_column: usize) -> Table {
         table.row(cells.into_iter().take(end).skip(first_column));
     }
     table
+}
+
+#[cfg(test)]
+mod tests {
+    use probity_api::DownPeriod;
+
+    use super::*;
+
+    #[test]
+    fn ongoing_outage_has_no_end() {
+        for is_ongoing in [true, false] {
+            let end = "2026-12-23T03:31:56Z".parse().expect("a time");
+            let outage = DownPeriod { end, is_ongoing, ..DownPeriod::default() };
+            let items = vec![ProbeUptime { outages: vec![outage], ..ProbeUptime::default() }];
+
+            let lines = outages(&UptimeReport { items, ..UptimeReport::default() }, 1).lines();
+
+            let row = lines[1].as_written();
+            assert_eq!(row.contains("ongoing"), is_ongoing, "{row}");
+            assert_eq!(row.contains("03:31:56"), !is_ongoing, "{row}");
+        }
+    }
 }
