@@ -10,12 +10,13 @@ use probity_proto::v1::*;
 
 use crate::convert::{seconds_u, text, time, timestamp};
 use crate::item::named;
+use crate::owner_texts::find_display_name;
 
 pub(crate) fn drill(state: &State, drill: &DrillRecord) -> Object<wire::Drill> {
     let (options, no_spec) = (drill.options.clone().unwrap_or_default(), CheckSpec::default());
     let check = checks::records_of_probe(state, &drill.namespace, &drill.probe).next();
     let spec = check.and_then(|check| check.spec.as_ref()).unwrap_or(&no_spec);
-    named("Drill", &drill.namespace, &drill.probe).with(wire::Drill {
+    let mut object = named("Drill", &drill.namespace, &drill.probe).with(wire::Drill {
         number: drill.number,
         target: CheckName::parse(&drill.check).and_then(|name| text(name.target)),
         probers: drill.probers.clone(),
@@ -40,7 +41,9 @@ pub(crate) fn drill(state: &State, drill: &DrillRecord) -> Object<wire::Drill> {
         outdated: drills::is_outdated(state, drill),
         next_at: drills::next_at_us(state, drill).map(timestamp),
         modes: drill.findings.iter().map(|finding| mode(drill, finding, spec)).collect(),
-    })
+    });
+    object.metadata.display_name = find_display_name(state, &drill.namespace, &drill.probe);
+    object
 }
 
 fn mode(drill: &DrillRecord, finding: &DrillFinding, spec: &CheckSpec) -> wire::DrilledMode {

@@ -12,6 +12,7 @@ use probity_proto::v1::EpisodeRecord;
 use crate::alerts;
 use crate::error::{ViewError, not_found};
 use crate::incidents::in_full;
+use crate::owner_texts::with_display_name;
 use crate::scope::Scope;
 
 /// Maximum number of alerts whose instructions and links the page shows.
@@ -71,7 +72,7 @@ fn find(state: &State, namespace: &str, number: u64, scope: &Scope) -> Option<In
     Some(Incident {
         whole: in_full(state, &incident),
         asked,
-        main: alerts::episode(state, main),
+        main: alerts::episode(state, &with_display_name(state, main)),
         probe: probe.map(str::to_owned),
         related: [main]
             .into_iter()

@@ -12,6 +12,7 @@ use probity_proto::v1::EpisodeRecord;
 
 use crate::convert::timestamp;
 use crate::item::named;
+use crate::owner_texts::{shown_name, with_display_name};
 use crate::scope::Scope;
 use crate::{alerts, evidence, incident_timeline};
 
@@ -101,10 +102,12 @@ fn headline<'a>(
 ) -> String {
     let speaker = speaker(state, incident);
     let named = news::probe_of(state, speaker).map(|probe| (speaker.namespace.as_str(), probe));
-    let headline = words::of(state, speaker).headline;
+    let headline = words::of(state, &with_display_name(state, speaker)).headline;
     match &failed.filter(|probe| Some(*probe) != named).collect::<Vec<_>>()[..] {
         [] => headline,
-        [(_, other)] => format!("{headline}; the incident includes {other}"),
+        [(namespace, other)] => {
+            format!("{headline}; the incident includes {}", shown_name(state, namespace, other))
+        }
         others => format!("{headline}; the incident includes {} more probes", others.len()),
     }
 }

@@ -2,6 +2,7 @@
 //! and a runbook. They are read from the stored document whenever the alert is shown, so a
 //! correction applies at once.
 
+use probity_api::Metadata;
 use probity_core::alerting::words;
 use probity_core::{State, resource_key, slo};
 use probity_proto::ResourceKind;
@@ -67,6 +68,31 @@ pub fn display_name(probe: &Resource) -> Option<Value> {
     if probe.kind == ResourceKind::Probe { metadata(probe, DISPLAY_NAME) } else { None }
 }
 
+/// Like [`display_name`], for the probe with this name, if it exists.
+pub(crate) fn find_display_name(state: &State, namespace: &str, probe: &str) -> Option<Value> {
+    display_name(state.resources.get(&resource_key(
+        ResourceKind::Probe.name(),
+        namespace,
+        probe,
+    ))?)
+}
+
+/// The display name of a probe, or else its name.
+pub(crate) fn shown_name(state: &State, namespace: &str, probe: &str) -> String {
+    let display_name = find_display_name(state, namespace, probe);
+    Metadata { name: probe.to_owned(), display_name, ..Metadata::default() }.shown_name().to_owned()
+}
+
+/// Copies an episode, so that its words have the display name of its probe.
+pub(crate) fn with_display_name(state: &State, episode: &EpisodeRecord) -> EpisodeRecord {
+    let mut named = episode.clone();
+    if let AlertSource::Probe { probe, .. } = episode.source() {
+        let name = shown_name(state, &episode.namespace, probe);
+        named.annotations.entry(words::DISPLAY_NAME.to_owned()).or_insert(name);
+    }
+    named
+}
+
 fn metadata(resource: &Resource, key: &str) -> Option<Value> {
     // A list of targets makes a large document, and most lack the key.
     if !resource.document_json.contains(key) {
@@ -79,4 +105,29 @@ fn metadata(resource: &Resource, key: &str) -> Option<Value> {
 #[derive(serde::Deserialize)]
 struct Document {
     metadata: Value,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn subject_is_the_display_name_while_the_probe_exists() {
+        let mut state = State::new();
+        let episode = EpisodeRecord {
+            namespace: "shop".to_owned(),
+            slo: "probe:web".to_owned(),
+            ..EpisodeRecord::default()
+        };
+        assert_eq!(words::subject(&with_display_name(&state, &episode)), "web");
+
+        state.resources.put(Resource {
+            kind: "Probe".to_owned(),
+            namespace: "shop".to_owned(),
+            name: "web".to_owned(),
+            document_json: r#"{"metadata": {"displayName": "Acme"}}"#.to_owned(),
+            ..Resource::default()
+        });
+        assert_eq!(words::subject(&with_display_name(&state, &episode)), "Acme");
+    }
 }

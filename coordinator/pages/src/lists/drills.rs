@@ -26,7 +26,8 @@ pub fn drills(
     words: &str,
 ) -> String {
     let is_found = |drill: &&Object<Drill>| {
-        contains_words(&[&drill.metadata.namespace, &drill.metadata.name], words)
+        let metadata = &drill.metadata;
+        contains_words(&[&metadata.namespace, &metadata.name, metadata.shown_name()], words)
     };
     let mut rows: Vec<_> = all.items.iter().filter(is_found).collect();
     rows.sort_by_key(|drill| {
@@ -136,7 +137,7 @@ fn changes(all: &[Object<Drill>]) -> Markup {
     let mut changes: BTreeMap<(&str, &str), Vec<&str>> = BTreeMap::new();
     for drill in all {
         for fix in drill.status.modes.iter().filter_map(fix_of_gap) {
-            changes.entry((&fix.action, &fix.line)).or_default().push(&drill.metadata.name);
+            changes.entry((&fix.action, &fix.line)).or_default().push(drill.metadata.shown_name());
         }
     }
     let mut changes: Vec<_> = changes.into_iter().collect();
@@ -195,7 +196,7 @@ fn map(rows: &[&Object<Drill>]) -> Markup {
                     tr {
                         th scope="row" rowspan="2" {
                             a href=(probe_path(&metadata.namespace, &metadata.name)) data-row {
-                                (text(&metadata.name))
+                                (text(metadata.shown_name()))
                             }
                             " " small { (text(&metadata.namespace)) }
                         }
