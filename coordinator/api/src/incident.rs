@@ -1,22 +1,28 @@
 //! Reads an incident for its web page, to which the notifications link. The number of any of its
 //! episodes leads to the same page.
 
+use std::collections::BTreeSet;
+
 use probity_api::{self as wire, Episode, Object};
 use probity_coordinator_node::{Live, Node, ProposeError};
 use probity_core::State;
 use probity_core::alerting::failure::HasFailure;
 use probity_core::alerting::outage::{self, Status};
 use probity_core::alerting::{incidents, news};
+use probity_pages::Affected;
+use probity_proto::alert_source::{AlertSource, HasSource};
 use probity_proto::v1::EpisodeRecord;
 
 use crate::alerts;
 use crate::error::{ViewError, not_found};
 use crate::incidents::in_full;
-use crate::owner_texts::with_display_name;
+use crate::owner_texts::{shown_name, with_display_name};
 use crate::scope::Scope;
 
 /// Maximum number of alerts whose instructions and links the page shows.
 const RELATED_MAX: usize = 10;
+/// Maximum number of probes and targets whose errors the page shows.
+const AFFECTED_MAX: usize = 100;
 
 /// An incident, and the alerts that its page describes.
 #[derive(Debug, Clone)]
@@ -31,6 +37,10 @@ pub struct Incident {
     pub probe: Option<String>,
     /// The episode of `main`, and then the other episodes about the same probe.
     pub related: Vec<EpisodeRecord>,
+    /// The probes and targets of the incident. Those that still fail come first.
+    pub affected: Vec<Affected>,
+    /// How many did not fit into `affected`.
+    pub affected_more: usize,
 }
 
 /// Reads the incident of the episode with this number, if `scope` may see its namespace.
@@ -69,7 +79,12 @@ fn find(state: &State, namespace: &str, number: u64, scope: &Scope) -> Option<In
             && news::probe_of(state, e) == probe
             && (probe.is_some() || e.slo == main.slo)
     });
+    let mut all: Vec<&EpisodeRecord> = incident.current().collect();
+    all.sort_by_cached_key(|e| (!is_failing(e), e.continued_in != 0, !e.is_ongoing()));
+    let (affected, affected_more) = find_affected(state, &all);
     Some(Incident {
+        affected,
+        affected_more,
         whole: in_full(state, &incident),
         asked,
         main: alerts::episode(state, &with_display_name(state, main)),
@@ -81,4 +96,25 @@ fn find(state: &State, namespace: &str, number: u64, scope: &Scope) -> Option<In
             .map(|episode| crate::owner_texts::add(state, episode.clone()))
             .collect(),
     })
+}
+
+/// Describes the first episode of each probe and target. Also returns how many exceed the limit.
+fn find_affected(state: &State, episodes: &[&EpisodeRecord]) -> (Vec<Affected>, usize) {
+    let mut seen = BTreeSet::new();
+    let mut affected = Vec::new();
+    for &episode in episodes {
+        let Some(probe) = news::probe_of(state, episode) else { continue };
+        let target =
+            if let AlertSource::Probe { target, .. } = episode.source() { target } else { "" };
+        if seen.insert((&episode.namespace, probe, target)) && affected.len() < AFFECTED_MAX {
+            affected.push(Affected {
+                namespace: episode.namespace.clone(),
+                probe: probe.to_owned(),
+                shown_name: shown_name(state, &episode.namespace, probe),
+                target: target.to_owned(),
+                episode: alerts::episode(state, episode).status,
+            });
+        }
+    }
+    (affected, seen.len().saturating_sub(AFFECTED_MAX))
 }

@@ -3,6 +3,7 @@
 //! it on a phone at 3 am.
 
 mod advice;
+mod affected;
 mod head;
 mod looks;
 mod timeline;
@@ -14,10 +15,11 @@ use probity_api::{AlertState, Object};
 use probity_proto::alert_source::AlertSource;
 
 use self::advice::advice;
+use self::affected::affected;
 use self::head::head;
 use self::looks::looks;
 use self::timeline::timeline;
-pub use self::view::{Incident, Link};
+pub use self::view::{Affected, Incident, Link};
 use crate::attention::{Handling, acknowledge_button, is_job, place};
 use crate::charts::{Axis, lane, readout, start_of_data, strip};
 use crate::controls::{note_form, silence_form};
@@ -44,6 +46,7 @@ pub fn incident(site: &Site, view: &Incident) -> String {
     // The next section has the notifications of all alerts of the incident.
     steps.evaluation.retain(|(topic, _)| *topic != Topic::Notification);
     let main = html! {
+        (affected(&view.affected, view.affected_more))
         div.inc {
             div {
                 // Live updates match elements by position. The hidden placeholder keeps the later

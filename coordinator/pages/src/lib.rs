@@ -70,7 +70,7 @@ pub use fleet::{Fleet, fleet};
 pub use gameday::{gameday, gameday_report};
 pub use gameday_start::plan_notes;
 pub use groups::{FEW_PROBES, Group};
-pub use incident::{Incident, Link, incident};
+pub use incident::{Affected, Incident, Link, incident};
 pub use invitation_form::new_invitation;
 pub use lists::table::contains_words;
 pub use lists::{confined_advice, drills, gamedays, incidents, slos, zones, zones_sentence};

@@ -215,7 +215,14 @@ page!(incident(reader, Path((namespace, number)) => Path<(String, String)>) {
     let Reader { shared, scope, .. } = &reader;
     let found = api::incident(&shared.node, scope, namespace, number).await??;
     let (links, rest) = (links(&reader, &found).await?, about_probe(&reader, &found).await?);
-    let mut view = Incident { whole: found.whole, episode: found.main, links, ..rest };
+    let mut view = Incident {
+        whole: found.whole,
+        episode: found.main,
+        affected: found.affected,
+        affected_more: found.affected_more,
+        links,
+        ..rest
+    };
     // With a runbook, Probity's own next step is to follow it. The page has a link for that.
     let own = &found.related[0].annotations;
     if view.links.iter().any(|link| link.name == "Runbook")

@@ -54,7 +54,7 @@ pub(super) fn head(view: &Incident, handling: &Handling<'_>, now: Now<'_>) -> He
             }
         } @else { (state(incident, handling, now)) " " }
         @if incident.probes.len() > 1 {
-            "Its probes: " (names(incident.probes.iter().map(String::as_str))) ". "
+            "Its probes: " (names(incident.probes.iter().map(|path| view.shown_name(path)))) ". "
             @if let Some(whole) = view.outage().filter(|_| down.is_none()) {
                 "Together they failed for " (length(whole)) ". "
             }

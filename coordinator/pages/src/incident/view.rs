@@ -27,6 +27,25 @@ pub struct Incident {
     pub steps: Vec<String>,
     /// Links to further information.
     pub links: Vec<Link>,
+    /// The probes and targets of the incident. Those that still fail come first.
+    pub affected: Vec<Affected>,
+    /// How many did not fit into `affected`.
+    pub affected_more: usize,
+}
+
+/// A probe, or one of its targets, with an alert in the incident.
+#[derive(Debug, Clone, Default)]
+pub struct Affected {
+    /// The namespace of the probe.
+    pub namespace: String,
+    /// The name of the probe.
+    pub probe: String,
+    /// Its display name, or else its name.
+    pub shown_name: String,
+    /// The key of the target. Empty if the alert is about the whole probe.
+    pub target: String,
+    /// The alert that has the error.
+    pub episode: Episode,
 }
 
 /// A link, such as the runbook.
@@ -50,6 +69,13 @@ impl Incident {
     /// The number that the episodes of this incident share.
     pub(super) fn number(&self) -> u64 {
         self.whole.status.alerts.first().map_or(0, |lead| lead.status.incident)
+    }
+
+    /// The name to show for a probe that is given as `NAMESPACE/NAME`.
+    pub(super) fn shown_name<'a>(&'a self, path: &'a str) -> &'a str {
+        let (namespace, probe) = path.split_once('/').unwrap_or_default();
+        let found = self.affected.iter().find(|a| a.namespace == namespace && a.probe == probe);
+        found.map_or(path, |found| found.shown_name.as_str())
     }
 
     pub(super) fn outage(&self) -> Option<&Outage> {

@@ -2,6 +2,7 @@
 
 use maud::{Markup, html};
 use probity_api::{Check, Metadata, Outcome, ZoneCondition};
+use probity_proto::check::CheckName;
 use probity_proto::reason::Class;
 use probity_proto::text::{printable, shorten};
 
@@ -72,6 +73,14 @@ fn note(probe: &ProbeRow, now: Now<'_>) -> String {
         return capitalized(problem);
     }
     match probe.state {
+        // The row has the runs of one target, and the others can fail in other ways.
+        ProbeState::Down if probe.targets_down > 1 => {
+            let ProbeRow { targets_down, targets, check, .. } = probe;
+            let name = CheckName::parse(&check.check).map(|name| name.target);
+            let name = name.filter(|name| !name.is_empty()).unwrap_or(&check.target);
+            let name = shorten(name, TEXT_CHARS_MAX / 2);
+            format!("{targets_down} of {targets} targets are down. {name}: {}", error(probe))
+        }
         ProbeState::Down if probe.targets > 1 => {
             format!("{} of {} targets: {}", probe.targets_down, probe.targets, error(probe))
         }

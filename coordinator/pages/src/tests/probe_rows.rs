@@ -70,3 +70,13 @@ fn only_an_alert_whose_runs_still_fail_degrades_its_probe() {
 
     assert_eq!(Vec::from_iter(found), [("shop".to_owned(), "search".to_owned())]);
 }
+
+#[test]
+fn error_names_its_target_if_several_are_down() {
+    let mut row = samples::row(&samples::probe("checkout", "down"), ProbeState::Down);
+    row.check.check = "shop/checkout/eu".to_owned();
+
+    let page = page_with(ProbeRow { targets: 3, targets_down: 2, ..row });
+
+    assert_has(&page, &["2 of 3 targets are down. eu: HTTP 502"]);
+}

@@ -322,3 +322,26 @@ fn overview_shows_how_the_new_outage_of_an_old_alert_is_handled() {
         assert!(text.contains(expected), "{text}");
     }
 }
+
+#[test]
+fn incident_shows_each_probe_with_its_own_error() {
+    let mut shown = samples::incident("v2");
+    shown.whole.status.probes.push("shop/cart".to_owned());
+    for (probe, error) in [("checkout", "refused"), ("cart", "status 503")] {
+        let mut episode = shown.episode.status.clone();
+        episode.explanation.as_mut().expect("an explanation").facts[0].text = error.to_owned();
+        shown.affected.push(Affected {
+            namespace: "shop".to_owned(),
+            probe: probe.to_owned(),
+            shown_name: probe.to_uppercase(),
+            episode,
+            ..Affected::default()
+        });
+    }
+
+    let text = words(&incident(&site(), &shown));
+
+    for part in ["CHECKOUT: refused", "CART: status 503", "Its probes: CHECKOUT and CART."] {
+        assert!(text.contains(part), "{part} is not in {text}");
+    }
+}
