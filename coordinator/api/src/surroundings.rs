@@ -97,6 +97,7 @@ pub(crate) fn add_incidents(
         let days = events.iter_mut().filter(|old| old.kind == EventKind::GameDay);
         match days.filter(is_cause).max_by_key(|day| day.from) {
             Some(day) if new.kind == EventKind::Incident => {
+                day.caused_bad_runs += new.outage.as_ref().map_or(0, |outage| outage.bad_runs);
                 day.incidents.extend(new.incidents);
                 day.counted = [day.counted, new.counted].into_iter().flatten().reduce(|a, b| a + b);
                 day.fired_at = day.fired_at.or(new.fired_at);

@@ -32,6 +32,8 @@ pub struct Event {
     pub incidents: Vec<u64>,
     /// For an incident: its outage, with the number of bad runs of this probe alone.
     pub outage: Option<Outage>,
+    /// For a game day: the bad runs of the incidents that it caused.
+    pub caused_bad_runs: u64,
     /// Around an SLO: how much failed in this event and is not excluded, in the unit of the SLO's
     /// ledger.
     pub counted: Option<u64>,

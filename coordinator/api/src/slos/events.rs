@@ -165,14 +165,14 @@ fn own_count(
     unit: CountUnit,
     event: &Event,
 ) -> Option<u64> {
-    let runs = event.outage.as_ref().map(|outage| outage.bad_runs);
+    let runs = event.outage.as_ref().map_or(event.caused_bad_runs, |outage| outage.bad_runs);
     let of_day = || {
         let day = event.path.strip_prefix("/gamedays/")?.strip_prefix(namespace)?;
         let day = state.game_days.get(&path_key([namespace, day.strip_prefix('/')?]))?;
         let budget = day.budgets.iter().find(|budget| budget.slo == name)?;
         budget.bad_end.checked_sub(budget.bad_start)
     };
-    let all = [event.counted, runs.filter(|_| unit == CountUnit::Runs), of_day()];
+    let all = [event.counted, (unit == CountUnit::Runs).then_some(runs), of_day()];
     all.into_iter().flatten().max().filter(|bad| *bad > 0)
 }
 
@@ -186,4 +186,20 @@ fn without(time: Range<i64>, others: &[Range<i64>]) -> Vec<Range<i64>> {
         parts = parts.into_iter().flat_map(split).filter(|part| !part.is_empty()).collect();
     }
     parts
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn running_game_day_costs_the_bad_runs_of_its_incidents() {
+        let to = jiff::Timestamp::from_second(30).ok();
+        let mut events =
+            [Event { kind: EventKind::GameDay, to, caused_bad_runs: 78, ..Event::default() }];
+
+        count(&State::new(), "shop", "sales", CountUnit::Runs, &mut events);
+
+        assert_eq!((events[0].counted, events[0].is_estimated), (Some(78), false));
+    }
 }
