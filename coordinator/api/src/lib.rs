@@ -83,7 +83,7 @@ pub use overview::{Troubled, Wall};
 pub use page::PageSize;
 pub use probe_edits::probe_edits;
 pub use probe_list::RowQuery;
-pub use probe_rank::Ranked;
+pub use probe_rank::{Ranked, shown_verdict};
 pub use request::{may_differ, parameters};
 pub use routes::{PREFIX, Route};
 pub use scenarios::last_result;

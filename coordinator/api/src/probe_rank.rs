@@ -32,7 +32,9 @@ pub(crate) fn rank_probe(state: &State, probe: &Resource, doubted: &BTreeSet<Str
     for check in checks::records_of_probe(state, namespace, name) {
         ranked.targets += 1;
         ranked.targets_up += usize::from(check.verdict() == Verdict::Up);
-        let own = match check.verdict() {
+        let is_down = shown_verdict(state, check) == Verdict::Down;
+        let shown = if is_down { Verdict::Down } else { check.verdict() };
+        let own = match shown {
             Verdict::Up if searched < DOUBTED_MAX && doubted.contains(&check.check) => {
                 searched += 1;
                 rank_doubted(state, check)
@@ -58,6 +60,14 @@ pub(crate) fn rank_probe(state: &State, probe: &Resource, doubted: &BTreeSet<Str
     ranked
 }
 
+/// An edit of a probe changes nothing for users, so a page keeps the verdict until the next one.
+pub fn shown_verdict(state: &State, check: &CheckRecord) -> Verdict {
+    let awaits_runs = check.verdict() == Verdict::Unknown
+        && state.blind_checks.get(&check.check).is_none()
+        && maintenance::pause_of_check(state, check).is_none();
+    if awaits_runs { check.verdict_before_edit() } else { check.verdict() }
+}
+
 fn rank_doubted(state: &State, check: &CheckRecord) -> ProbeState {
     let is_broken = |finding| matches!(finding, verdict::Finding::PathBroken { .. });
     if verdict::findings(state, &check.check).into_iter().any(is_broken) {
@@ -78,4 +88,30 @@ fn rank_unknown(state: &State, check: &CheckRecord) -> ProbeState {
     }
     let prefix = pair_prefix(&check.check);
     ProbeState::of_first_runs(state.voters.prefix(&prefix).map(|v| v.last_reason().class()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn edited_probe_stays_down_until_its_next_verdict() {
+        let mut state = State::new();
+        let probe = Resource {
+            namespace: "shop".to_owned(),
+            name: "web".to_owned(),
+            ..Resource::default()
+        };
+        state.checks.put(CheckRecord {
+            check: "shop/web".to_owned(),
+            namespace: "shop".to_owned(),
+            probe: "web".to_owned(),
+            verdict_before_edit: Verdict::Down as i32,
+            ..CheckRecord::default()
+        });
+
+        let ranked = rank_probe(&state, &probe, &BTreeSet::new());
+
+        assert_eq!((ranked.state, ranked.targets_down), (ProbeState::Down, 1));
+    }
 }

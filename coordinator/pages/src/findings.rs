@@ -65,6 +65,14 @@ impl Overview {
         named.collect()
     }
 
+    /// Whether the table shows a probe as down because an edit has reset that verdict.
+    fn was_down_before_edit(&self, probe: &Object<Probe>) -> bool {
+        let Metadata { namespace, name, .. } = &probe.metadata;
+        let mut down = self.table.rows.iter().filter(|row| row.targets_down > 0);
+        probe.status.verdict == Verdict::Unknown
+            && down.any(|row| row.metadata.namespace == *namespace && row.metadata.name == *name)
+    }
+
     /// Returns the number of healthy probes. A probe is healthy if it is up and has no broken
     /// network path between a prober and a target.
     pub(crate) fn up(&self) -> usize {
@@ -317,6 +325,10 @@ impl<'a> Findings<'a> {
         let is_paged =
             |probe| paged().any(|firing| firing.probe.is_some_and(|p| std::ptr::eq(p, probe)));
         let unpaged = view.troubled.iter().filter(|probe| !is_paged(*probe));
+        // After an edit, the runs can recover before the probe has a verdict again.
+        let unpaged = unpaged.filter(|probe| {
+            !(view.was_down_before_edit(probe) && urgent.iter().any(|f| f.is_about(probe)))
+        });
         let (paused, probes) = unpaged.partition(|probe| pause(&probe.status).is_some());
         let unread = paged().filter(|f| f.probe.is_none() && f.condition() != Condition::Other);
         let unread = unread.filter(|firing| firing.slo.is_none() || firing.probe_name.is_some());

@@ -166,14 +166,6 @@ fn pages_now(episode: &EpisodeRecord) -> bool {
     episode.is_ongoing() && episode.outage.is_some() && severity::is_urgent(episode.severity_text())
 }
 
-/// An edit of a probe changes nothing for users, so the page keeps the verdict until the next one.
-fn shown_verdict(state: &State, check: &CheckRecord) -> Verdict {
-    let awaits_runs = check.verdict() == Verdict::Unknown
-        && state.blind_checks.get(&check.check).is_none()
-        && maintenance::pause_of_check(state, check).is_none();
-    if awaits_runs { check.verdict_before_edit() } else { check.verdict() }
-}
-
 /// Returns a probe's status for the status page, such as working or down.
 ///
 /// With any verdict, a target can fail in only some zones. This function adds those zones to
@@ -187,7 +179,7 @@ fn probe_state(
     let (namespace, name) = probe;
     let (mut up, mut down, mut is_cut_off) = (0, 0, false);
     for (i, check) in shown_checks(state, namespace, name, target).enumerate() {
-        let verdict = shown_verdict(state, check);
+        let verdict = api::shown_verdict(state, check);
         if i < TARGETS_IN_DETAIL
             && verdict == Verdict::Down
             && let Some(zones) = names::of_regional_outage(state, check)

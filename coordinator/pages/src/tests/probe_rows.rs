@@ -80,3 +80,14 @@ fn error_names_its_target_if_several_are_down() {
 
     assert_has(&page, &["2 of 3 targets are down. eu: HTTP 502"]);
 }
+
+#[test]
+fn edited_probe_whose_alert_fires_is_not_another_problem() {
+    let mut own = alert("probe:checkout/down", "page");
+    own["status"]["outage"] = samples::outage("recovered", 60);
+    let mut shown = view(&[(1, "unknown")], &[&own, &alert("probe:cart/down", "page")]);
+    let row = samples::row(&samples::probe("checkout", "unknown"), ProbeState::Down);
+    shown.table = samples::table(vec![ProbeRow { targets_down: 1, ..row }]);
+
+    assert!(!overview(&site(), &shown).contains("not paging"));
+}
