@@ -13,6 +13,7 @@ use super::{check_from, headers};
 const BODY: &[&str] = &["http", "expect", "body"];
 const HEADERS: &[&str] = &["http", "headers"];
 const METHOD: &[&str] = &["http", "method"];
+const SIZE: &[&str] = &["http", "expect", "size"];
 const STATUS: &[&str] = &["http", "expect", "status"];
 const TITLE: &[&str] = &["http", "expect", "title"];
 
@@ -120,6 +121,12 @@ fn write_request(document: &mut Value, settings: &ProbeSettings) -> Result<(), S
     if let Some(typed) = &settings.method {
         before.method.ok_or_else(|| lacks("method"))?;
         set(spec, METHOD, filled(&typed.trim().to_ascii_uppercase()));
+        // The response to HEAD has no body, and most assertions about it have no field in the form.
+        if *get(spec, METHOD) == "HEAD" {
+            for path in [BODY, SIZE, TITLE] {
+                set(spec, path, None);
+            }
+        }
     }
     if let Some(typed) = &settings.headers {
         before.headers.ok_or_else(|| lacks("headers"))?;
@@ -230,4 +237,23 @@ fn set_item(spec: &mut Value, path: &[&str], at: Option<usize>, new: Option<Valu
     let mut items = list(spec, path).to_vec();
     items.splice(at.map_or(items.len()..items.len(), |at| at..at + 1), new);
     set(spec, path, (!items.is_empty()).then(|| items.into()));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_head_removes_the_assertions_about_the_body() {
+        let all = json!({"status": [200], "size": {"min": 1}, "title": "A", "body": ["b"]});
+        for (method, expected) in [("head", &json!({"status": [200]})), ("POST", &all)] {
+            let mut document = json!({"spec": {"http": {"expect": all}}});
+            let settings =
+                ProbeSettings { method: Some(method.to_owned()), ..ProbeSettings::default() };
+
+            write(&mut document, settings).expect("valid settings");
+
+            assert_eq!(&document["spec"]["http"]["expect"], expected);
+        }
+    }
 }
