@@ -171,7 +171,7 @@ pub(crate) fn document(site: &Site, head: &Head, main: &Markup) -> String {
             a.skip href="#main" { "Skip to the content" }
             (header(site, head))
             main #main { (main) }
-            (footer(site))
+            (footer(site, head))
             (patterns())
             (keys())
         }
@@ -253,7 +253,7 @@ fn header(site: &Site, head: &Head) -> Markup {
 }
 
 /// Shows how reliable the data is: its age, and the health of coordinators and probers.
-fn footer(site: &Site) -> Markup {
+fn footer(site: &Site, head: &Head) -> Markup {
     let Site { status, as_of, .. } = site;
     let reached = status.members.iter().filter(|m: &&Member| m.reachable == Some(true)).count();
     let coordinators = count(status.members.len() as u64, "coordinator");
@@ -261,7 +261,7 @@ fn footer(site: &Site) -> Markup {
     let healthy = probers.alive.saturating_sub(probers.sick);
     html! {
         footer {
-            span.age { "Live, " (duration(as_of.age_seconds)) " old" }
+            @if !head.is_still { span.age { "Live, " (duration(as_of.age_seconds)) " old" } }
             @if site.shows_fleet() {
                 @if status.members.iter().all(|m| m.reachable.is_some()) {
                     span { (reached) " of " (coordinators) }
@@ -307,4 +307,18 @@ pub fn message(site: &Site, problem: &str) -> String {
     let mut head = Head::new(Section::Overview, Tone::Fine, problem, sentence);
     head.actions = html! { p.act { a.btn href="/" { "Overview" } } };
     document(site, &head, &html! {})
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn page_without_updates_does_not_claim_to_be_live() {
+        let mut head = Head::new(Section::Overview, Tone::Fine, "", String::new());
+        assert!(footer(&Site::default(), &head).into_string().contains("Live"));
+
+        head.is_still = true;
+        assert!(!footer(&Site::default(), &head).into_string().contains("Live"));
+    }
 }

@@ -263,7 +263,11 @@ fn describe_routing(alert: &AlertStep) -> String {
         return format!("NONE: {reason}\n{}", reach.fix.as_deref().unwrap_or_default());
     }
     let receivers = Vec::from_iter(reach.receivers.iter().map(|one| one.name.as_str()));
-    format!("none; the alert is routed to {}", receivers.join(", "))
+    let receivers = receivers.join(", ");
+    if matches!(alert.state, AlertState::Firing | AlertState::CoolingDown) {
+        return format!("none yet; the alert is routed to {receivers}");
+    }
+    format!("the next time the alert fires, it is routed to {receivers}")
 }
 
 fn describe_delivery(delivery: &Delivery, now: &Zoned) -> String {

@@ -102,3 +102,13 @@ fn probe_does_not_name_its_own_description_as_the_next_step() {
         assert_eq!(rows.contains(&format!("Next step: {step}")), is_shown, "{rows:?}");
     }
 }
+
+#[test]
+fn quiet_alert_does_not_deny_earlier_notifications() {
+    let mut probe = probe();
+    probe.status.alerts.as_mut().expect("rules")[0].reason = None;
+
+    let text = texts(&Why::of_probe(&probe, None, Vec::new())).join("\n");
+
+    assert!(text.contains("Notification: the next time the alert fires"), "{text}");
+}
