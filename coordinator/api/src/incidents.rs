@@ -66,6 +66,7 @@ fn object(state: &State, incident: &Incident<'_>, alerts_max: usize) -> Object<w
         (format!("{namespace}/{name}"), outage)
     };
     let outage = incident.outage(state).map(|outage| evidence::in_runs(state, outage, all, all));
+    let [headline, display_headline] = headlines(state, incident, outages.keys().copied());
     named("Incident", &lead.namespace, &incident.number().to_string()).with(wire::Incident {
         number: incident.number(),
         state: match resolved_at_us {
@@ -73,7 +74,8 @@ fn object(state: &State, incident: &Incident<'_>, alerts_max: usize) -> Object<w
             None if incident.open().any(|e| e.cooling_since_us == 0) => wire::AlertState::Firing,
             None => wire::AlertState::CoolingDown,
         },
-        headline: headline(state, incident, outages.keys().copied()),
+        display_headline: (display_headline != headline).then_some(display_headline),
+        headline,
         severity: incident.worst().severity_text().to_owned(),
         service: incident.own().find_map(|e| e.labels.get("service")).cloned(),
         probe_outages: outages
@@ -95,20 +97,23 @@ fn object(state: &State, incident: &Incident<'_>, alerts_max: usize) -> Object<w
 }
 
 /// The headline stands beside the length of the whole incident, so it mentions the other probes.
-fn headline<'a>(
+/// Returns it with the names of the probes, and with their display names.
+fn headlines<'a>(
     state: &State,
     incident: &Incident<'_>,
     failed: impl Iterator<Item = (&'a str, &'a str)>,
-) -> String {
+) -> [String; 2] {
     let speaker = speaker(state, incident);
     let named = news::probe_of(state, speaker).map(|probe| (speaker.namespace.as_str(), probe));
-    let headline = words::of(state, &with_display_name(state, speaker)).headline;
+    let plain = words::of(state, speaker).headline;
+    let shown = words::of(state, &with_display_name(state, speaker)).headline;
+    let with = |headline: String, more: &str| format!("{headline}; the incident includes {more}");
     match &failed.filter(|probe| Some(*probe) != named).collect::<Vec<_>>()[..] {
-        [] => headline,
+        [] => [plain, shown],
         [(namespace, other)] => {
-            format!("{headline}; the incident includes {}", shown_name(state, namespace, other))
+            [with(plain, other), with(shown, &shown_name(state, namespace, other))]
         }
-        others => format!("{headline}; the incident includes {} more probes", others.len()),
+        others => [plain, shown].map(|text| with(text, &format!("{} more probes", others.len()))),
     }
 }
 

@@ -25,6 +25,9 @@ pub struct Incident {
     pub state: AlertState,
     /// What is wrong, in one line, such as `checkout is down`.
     pub headline: String,
+    /// The headline with the display names of its probes, if that differs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub display_headline: Option<String>,
     /// The severity of the most urgent alert. While the incident is open, only open alerts count.
     pub severity: String,
     /// The service of the alerts, if they name one.
@@ -63,6 +66,11 @@ pub struct Incident {
 }
 
 impl Incident {
+    /// The headline for web pages.
+    pub fn shown_headline(&self) -> &str {
+        self.display_headline.as_ref().unwrap_or(&self.headline)
+    }
+
     /// The outage of one of the incident's probes, which can be shorter than the whole.
     pub fn outage_of(&self, namespace: &str, probe: &str) -> Option<&Outage> {
         match self.probe_outages.is_empty() {

@@ -37,7 +37,8 @@ pub(super) fn head(view: &Incident, handling: &Handling<'_>, now: Now<'_>) -> He
         }
         (None, None) => format!("{}.", capitalized(&summary)),
     };
-    let mut head = Head::new(Section::Incidents, handling.tone(), &incident.headline, sentence);
+    let mut head =
+        Head::new(Section::Incidents, handling.tone(), incident.shown_headline(), sentence);
     head.more = html! {
         @if let Some(probe) = down && let Some((_, run)) = newest_bad(view.checks(&probe.status)) {
             @let (step, what) = failure(&probe.status.kind, run);

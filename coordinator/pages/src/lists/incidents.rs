@@ -38,7 +38,12 @@ fn part(incident: &Incident) -> Part {
 fn matches(Object { metadata, status, .. }: &Object<Incident>, words: &str) -> bool {
     let own = [&metadata.namespace, &status.headline, &status.severity];
     let alerts = status.alerts.iter().map(|alert| &alert.metadata.name);
-    let texts = own.into_iter().chain(&status.service).chain(&status.probes).chain(alerts);
+    let texts = own
+        .into_iter()
+        .chain(&status.display_headline)
+        .chain(&status.service)
+        .chain(&status.probes)
+        .chain(alerts);
     contains_words(&texts.map(String::as_str).collect::<Vec<_>>(), words)
 }
 
@@ -83,7 +88,7 @@ fn row(incident: &Object<Incident>, state: Mark, now: Now<'_>) -> Markup {
         tr {
             td {
                 a href={ "/incidents/" (metadata.namespace) "/" (status.number) } data-row {
-                    (mark(state)) (text(&status.headline))
+                    (mark(state)) (text(status.shown_headline()))
                 }
                 " " small {
                     (text(&metadata.namespace))
