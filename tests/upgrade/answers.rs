@@ -109,6 +109,26 @@ fn drop_false_broken_paths(answers: &mut Value) {
     degraded.retain(|line| !line.as_str().is_some_and(is_false));
 }
 
+/// Release 0.5.0 counted the outage that lasts in its fixture twice, because a restart interrupts
+/// the runs for some seconds. Today's report has one outage with the same start, end and downtime.
+fn join_split_outage(probe: &mut Value) -> Option<()> {
+    const RESTART: &str = "2024-03-02T01:02:27";
+    let outages = list_at(probe, "/outages")?;
+    let [.., before, after] = outages.as_mut_slice() else { return None };
+    let spans_restart = (before["end"].as_str()?..after["start"].as_str()?).contains(&RESTART);
+    // The probes with shorter outages flap.
+    if !spans_restart || before["downSeconds"].as_f64()? < 60.0 {
+        return None;
+    }
+    let down_s = before["downSeconds"].as_f64()? + after["downSeconds"].as_f64()?;
+    before["downSeconds"] = ((down_s * 1e3).round() / 1e3).into();
+    before["end"] = after["end"].take();
+    outages.pop();
+    let count = outages.len();
+    probe["outageCount"] = count.into();
+    Some(())
+}
+
 fn list_at<'a>(value: &'a mut Value, pointer: &str) -> Option<&'a mut Vec<Value>> {
     value.pointer_mut(pointer)?.as_array_mut()
 }
@@ -121,6 +141,13 @@ fn read(fixture: &Fixture, path: &str) -> Option<Value> {
 pub(crate) fn compare(commit: &str, capture: &str) {
     let mut fixture = Fixture::open(commit, capture);
     drop_false_broken_paths(&mut fixture.answers);
+    for (path, answer) in fixture.answers.as_object_mut().into_iter().flatten() {
+        if path.starts_with("uptime") {
+            for probe in list_at(answer, "/items").into_iter().flatten() {
+                join_split_outage(probe);
+            }
+        }
+    }
     let answers = fixture.answers.as_object().expect("answers by their paths");
     let index = answers["status?stale=true"]["asOf"]["index"].as_u64().expect("an index");
     // The first start migrates the directory, and the second one reads the result.
