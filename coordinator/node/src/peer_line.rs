@@ -1,4 +1,4 @@
-//! The line to one other member: a connection for each [`Lane`].
+//! The line to one other member: a connection for each [`Lane`], control and data.
 //!
 //! The two connections open and close together. Otherwise a leader that can send no entries would
 //! keep its followers from electing another. An empty call each second shows that the member is

@@ -1,5 +1,5 @@
 //! Remembers which probers could see the target of a check at a past time, so that runs which are
-//! reported late are judged as they would have been then (rule R17).
+//! reported late are judged as they would have been then (rule R17). Such a prober is a *witness*.
 //!
 //! | Time | What happens | What is kept |
 //! |---|---|---|

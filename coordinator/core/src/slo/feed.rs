@@ -4,6 +4,9 @@
 //! A point replaces the one before it, and the wider buckets are then summed again. So a repeat, a
 //! restart or a new leader counts nothing twice, and a late sample repairs its bucket. The leader
 //! keeps no progress of its own: [`wanted`] tells it what is left to read.
+//!
+//! There is one point for each query step. The *surplus* of a step is the amount by which its good
+//! or bad events exceed its total; it offsets other steps.
 
 use std::hash::Hasher;
 

@@ -2,7 +2,7 @@
 //!
 //! An outage is over when its subject is deleted, or when it has been calm for long enough and no
 //! alert of its probe still fires. A burn alert does not count, because its windows outlast the
-//! failure. With runs every 30 s:
+//! failure. The *calm time* is the recovery period of the manual. With runs every 30 s:
 //!
 //! | Time | Runs | State |
 //! |---|---|---|

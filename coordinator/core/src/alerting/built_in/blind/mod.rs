@@ -1,5 +1,5 @@
 //! The alert `ProbityBlind`. Each audience gets one alert for all its blind checks, which resolves
-//! with the last of them.
+//! with the last of them. An *audience* is the set of receivers that share such an alert.
 //!
 //! A check that goes blind later gets a further alert, called a wave. A pager would drop an update
 //! of an alert that a person has acknowledged.
