@@ -46,9 +46,9 @@ async fn udp_answers_are_matched() {
         (
             "send: PING, expect: PANG",
             Reason::ExpectMismatch,
-            "2 answers, none of which matches \"PANG\"",
+            "2 responses, none of which matches \"PANG\"",
         ),
-        ("send: anything", Reason::ResponseTimeout, "no answer within 400ms in first_byte"),
+        ("send: anything", Reason::ResponseTimeout, "no response within 400ms in first_byte"),
     ] {
         let result =
             probe_in(&context, &format!("target: {address}\nudp: {{{options}}}\ntimeout: 400ms"))
@@ -140,7 +140,7 @@ async fn grpc_health_status_decides_the_reason() {
             "",
         ),
         ("service: shop, metadata: {x-probe: {secretRef: nosuch}}", Reason::SecretMissing, ""),
-        ("service: hang", Reason::RequestTimeout, "no answer within 500ms in request"),
+        ("service: hang", Reason::RequestTimeout, "no response within 500ms in request"),
     ] {
         let result =
             probe_in(&context, &format!("target: {address}\ngrpc: {{{options}}}\ntimeout: 500ms"))
@@ -255,7 +255,7 @@ async fn websocket_dialogues_and_options_work() {
         (
             "send: hello, expect: nothing",
             Reason::TransferTimeout,
-            "no answer within 500ms in transfer",
+            "no response within 500ms in transfer",
         ),
         (
             "send: bye, expect: x",

@@ -98,14 +98,16 @@ impl SecondLook {
             Cause::AllAddresses => format!("{subjects} all fail alike ({how})."),
             Cause::PortClosed => format!("{subjects} refuse{s} connections to port {port}."),
             Cause::PortFiltered => {
-                format!("Port {port} of {subjects} does not answer, and the host answers pings.")
+                format!(
+                    "Port {port} of {subjects} does not respond, and the host responds to pings."
+                )
             }
             Cause::PathEnds => format!(
-                "{subjects} does not answer. The last router on the way that does is {others}, at \
+                "{subjects} does not respond. The last router on the way that does is {others}, at \
                  hop {}.",
                 found.hop
             ),
-            Cause::NoAnswer => format!("No answer comes from {subjects}."),
+            Cause::NoAnswer => format!("No response comes from {subjects}."),
             Cause::Share => share(found, self.repeats.unwrap_or_default()),
             Cause::SlowApplication => slow_application(found),
             Cause::Redirect if found.usual_us == 0 => {
@@ -119,7 +121,7 @@ impl SecondLook {
                 format!("{subjects} has another certificate than in the last good run ({how}).")
             }
             Cause::ServerChanged => {
-                format!("The answer comes from \"{subjects}\", and did not in the last good run.")
+                format!("The response comes from \"{subjects}\", and did not in the last good run.")
             }
         })
     }
@@ -167,9 +169,9 @@ fn share(found: &LookFinding, Repeats { good, failed }: Repeats) -> String {
 
 fn slow_application(found: &LookFinding) -> String {
     let then = match found.reason() {
-        Reason::TooSlow => "the answer arrives slowly",
-        Reason::TransferTimeout => "only a part of the answer arrives in time",
-        _ => "no answer arrives in time",
+        Reason::TooSlow => "the response arrives slowly",
+        Reason::TransferTimeout => "only a part of the response arrives in time",
+        _ => "no response arrives in time",
     };
     let usual = match found.usual_us {
         0 => String::new(),
@@ -186,7 +188,7 @@ fn blocked(http_status: u32) -> String {
         503 => "\"unavailable, try again later\"",
         _ => "\"try again later\"",
     };
-    format!("The server answers {what}. Users may get the same answer.")
+    format!("The server returns {what}. Users may get the same response.")
 }
 
 fn time(us: u64) -> String {

@@ -170,7 +170,7 @@ class Projects(Case):
         body = "test.setTimeout(0); await test.step('open', () => page.goto('/slow'));"
         report = self.assert_fails(self.begin_body(body, timeout=8), "open", True)
         self.assertEqual(report["omissions"], [])
-        self.assertEqual([request["error"] for request in report["failed_requests"]], ["no answer"])
+        self.assertEqual([request["error"] for request in report["failed_requests"]], ["no response"])
 
     def test_own_timeout(self):
         spec = IMPORT + """test('a', async () => {

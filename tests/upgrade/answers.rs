@@ -50,6 +50,12 @@ fn without_repeated_status(text: &str) -> String {
     text.replace(" so far; status 503, want 200-299", " so far")
 }
 
+/// Whether `new` is today's wording of an alert's description. Its line "How bad" is now "Impact".
+fn is_same_description(old: &str, new: &str) -> bool {
+    let old = without_time_to_alert(old).replace("\nHow bad: ", "\nImpact: ");
+    old == new || without_repeated_status(&old) == new
+}
+
 /// Returns each value of `old` that `new` lacks or has changed. Added fields are no difference.
 pub(crate) fn differences(commit: &str, place: &str, old: &Value, new: &Value) -> Vec<String> {
     let changed = CHANGED.iter().filter(|(release, _)| *release == commit).map(|(_, end)| end);
@@ -77,12 +83,7 @@ pub(crate) fn differences(commit: &str, place: &str, old: &Value, new: &Value) -
             // A problem now ends with its repair.
             Vec::new()
         }
-        (Value::String(old), Value::String(new))
-            if without_repeated_status(&without_time_to_alert(old)) == *new
-                || without_time_to_alert(old) == *new =>
-        {
-            Vec::new()
-        }
+        (Value::String(old), Value::String(new)) if is_same_description(old, new) => Vec::new(),
         _ => vec![format!("{place}\n  was {old}\n  is  {new}")],
     }
 }

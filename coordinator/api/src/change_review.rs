@@ -59,7 +59,7 @@ pub fn describe(
     let unverified = fields::unverified(findings);
     notes.extend(unverified_notes(&unverified, namespace));
     if all.len() > ROWS_MAX {
-        notes.push(format!("{} further differences are not shown.", all.len() - ROWS_MAX));
+        notes.push(format!("{} more differences are not shown.", all.len() - ROWS_MAX));
     }
     let mut failures = failures(findings, namespace);
     if !unused.is_empty() {

@@ -54,7 +54,7 @@ pub(crate) async fn incident(
         return Ok(Err(refused));
     }
     let missing = not_found(format!(
-        "incident {number} of namespace {namespace} does not exist; only the newest 500 are kept"
+        "incident {number} of namespace {namespace} does not exist; only the latest 500 are kept"
     ));
     let scope = scope.clone();
     let look = move |state: &State, _: &Live<'_>| find(state, &namespace, number, &scope);

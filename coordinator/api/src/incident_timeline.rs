@@ -97,7 +97,7 @@ fn of_probers(state: &State, incident: &Incident<'_>) -> Vec<IncidentEvent> {
     }
     if let Some(next) = events.next() {
         let text =
-            format!("further changes of probers: {}; see `probity events`", 1 + events.count());
+            format!("additional prober changes: {}; see `probity events`", 1 + events.count());
         entries.push(entry(next.at_us, Kind::Prober, text));
     }
     entries
@@ -134,9 +134,9 @@ fn of_event(episode: &EpisodeRecord, event: &EpisodeEvent) -> IncidentEvent {
         EpisodeEventKind::Unacknowledged => {
             (Kind::Unacknowledged, format!("{actor} withdrew the acknowledgement{place}"))
         }
-        EpisodeEventKind::Notified => (Kind::Notified, format!("{receiver} accepted the alert")),
+        EpisodeEventKind::Notified => (Kind::Notified, format!("alert delivered to {receiver}")),
         EpisodeEventKind::NotifiedResolved => {
-            (Kind::Notified, format!("{receiver} accepted the end of an alert"))
+            (Kind::Notified, format!("resolution delivered to {receiver}"))
         }
         EpisodeEventKind::Reminded => (Kind::Reminded, format!("a reminder for {receiver}")),
         EpisodeEventKind::Escalated => (Kind::Escalated, format!("escalated to {receiver}")),

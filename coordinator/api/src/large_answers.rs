@@ -43,8 +43,8 @@ pub fn count_until_sent(bytes: Bytes, scope: &Scope) -> Result<Bytes, ViewError>
         Err(LimitReached::Each(count) | LimitReached::All(count)) => Err(ViewError {
             code: ErrorCode::TooManyReads,
             message: format!(
-                "this coordinator is still sending {count} large answers, which is the limit: try \
-                 again, or read the list in pages (limit=1000)"
+                "this coordinator is still sending {count} large responses, which is the limit: \
+                 try again, or read the list in pages (limit=1000)"
             ),
         }),
     }

@@ -118,8 +118,8 @@ pub(crate) async fn probes(
         let (key, check) = from.split_once('\n').unwrap_or((from, ""));
         if !key.starts_with(&*pass.after) {
             return Ok(Err(bad_request(format!(
-                "continue={from:?} is not a place in this list: expected the field `continue` of \
-                 the previous page"
+                "continue={from:?} is not a position in this list: expected the field `continue` \
+                 of the previous page"
             ))));
         }
         pass.after = Key::from(key);

@@ -55,8 +55,8 @@ pub(crate) async fn list(
     let from = query.from.clone().unwrap_or_default();
     if kind.is_newest_first() && !from.is_empty() && newest_place(&from).is_none() {
         return Ok(Err(bad_request(format!(
-            "continue={from:?} is not a place in this list: expected the field `continue` of the \
-             previous page"
+            "continue={from:?} is not a position in this list: expected the field `continue` of \
+             the previous page"
         ))));
     }
     let mut after = Key::from(from.as_str());

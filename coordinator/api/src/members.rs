@@ -152,9 +152,9 @@ fn silence(live: &Live<'_>, MemberRecord { id, name, address, .. }: &MemberRecor
     match live.conditions.get(id) {
         Some(condition) => format!("member {name} is silent: {condition}"),
         None => format!(
-            "member {name} does not answer; start it, and check that the leader reaches {address}, \
-             and back, also with large packets; if it has moved or lost its data, run `probity \
-             cluster replace {name} ADDRESS`"
+            "member {name} does not respond; start it, and check that the leader reaches \
+             {address}, and back, also with large packets; if it has moved or lost its data, run \
+             `probity cluster replace {name} ADDRESS`"
         ),
     }
 }
@@ -194,7 +194,7 @@ pub(crate) fn of_members(state: &State, live: &Live<'_>) -> Found {
     if let Some(until_us) = stop::until_us(state) {
         let left = duration(until_us.saturating_sub(live.now_us).max(0) as u64);
         found.add(format!(
-            "a stop is announced, so missing coordinators and probers page nobody for {left}; \
+            "a stop is announced, so missing coordinators and probers do not page for {left}; \
              `probity cluster announce-stop --end` ends that"
         ));
     }

@@ -238,7 +238,7 @@ type Setter<T> = (Parameter, fn(&mut T, String) -> Result<(), ViewError>);
 
 /// The HTTP server reads this parameter before it asks for an answer.
 const STALE: Parameter =
-    parameter("stale", "boolean", "Answer from this coordinator alone, even without a quorum.");
+    parameter("stale", "boolean", "Read from this coordinator alone, even without a quorum.");
 const WORDS: Parameter =
     parameter("q", "string", "Only probes that have all these words in their name or labels.");
 const CHECKS: Parameter =

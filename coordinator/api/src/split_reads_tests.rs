@@ -275,8 +275,8 @@ fn pages_of_every_kind_are_the_whole_list() {
     for (path, said) in [
         ("/api/v1/events?limit=0", "limit=\"0\": expected 1 to 1000"),
         ("/api/v1/events?after=x", "after=\"x\": expected 0 to"),
-        ("/api/v1/gamedays?continue=x", "continue=\"x\" is not a place in this list"),
-        ("/api/v1/probes?continue=x", "continue=\"x\" is not a place in this list"),
+        ("/api/v1/gamedays?continue=x", "continue=\"x\" is not a position in this list"),
+        ("/api/v1/probes?continue=x", "continue=\"x\" is not a position in this list"),
     ] {
         let refused = still.read(path, &everybody()).expect_err(path);
         assert!(

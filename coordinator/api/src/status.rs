@@ -108,7 +108,8 @@ impl Overview {
             });
         } else if p.sick || p.lonely {
             let ProberRecord { name, sick_reason, .. } = p;
-            self.sickly.add(|| format!("prober {name} is sick: {sick_reason}; repair its network"));
+            self.sickly
+                .add(|| format!("prober {name} is unhealthy: {sick_reason}; repair its network"));
         }
         if p.alive && self.span_exports.len() < TOLD {
             self.span_exports.extend(span_exports::of_prober(live, &p.name));
@@ -337,15 +338,13 @@ pub(crate) fn combine(head: Head, overview: Overview, seen: Seen, survey: Survey
     if status.checks.blind > 0 {
         let checks = count_checks(status.checks.blind);
         let hint = "`probity get probes -A` shows which";
-        found
-            .0
-            .insert(0, format!("Probity is blind: it gets no results of {checks}; {hint}").into());
+        found.0.insert(0, format!("no data: Probity gets no results of {checks}; {hint}").into());
     }
     if total.unexplained != 0 {
         found.add(format!("{} runs are unexplained: a bug, please report it", total.unexplained));
     }
     found.first(o.silent, "probers are silent");
-    found.first(o.sickly, "probers are sick");
+    found.first(o.sickly, "probers are unhealthy");
     found.some(seen.unwatched, "probes have checks that no prober runs", |(probe, n, why)| {
         format!("no prober runs {} of probe {probe}: {why}", count_checks(n))
     });

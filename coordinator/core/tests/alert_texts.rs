@@ -68,7 +68,7 @@ fn alert_says_what_is_broken_how_badly_for_whom_why_and_what_to_do() {
         "{resolved}"
     );
     let description = annotation(&world, "description").expect("a description");
-    assert!(!description.contains("How bad") && description.contains("Since"), "{description}");
+    assert!(!description.contains("Impact") && description.contains("Since"), "{description}");
     assert_eq!(annotation(&world, "next_step"), None, "nothing is left to do");
 }
 
@@ -92,7 +92,7 @@ fn announced_change_and_its_rollback_are_in_the_text() {
     assert_eq!(
         annotation(&world, "next_step").as_deref(),
         Some(
-            "if the change is the cause, go back: `kubectl rollout undo deploy/shop`\nOtherwise \
+            "if the change is the cause, roll back: `kubectl rollout undo deploy/shop`\nOtherwise \
              follow https://runbooks.example.com/web"
         )
     );

@@ -216,13 +216,13 @@ fn only_a_change_of_the_own_service_is_advised_to_be_undone() {
         [("Service/shop", true), ("Probe/web", true), ("Service/checkout", false), ("", false)]
     {
         let mut world = world();
-        announce(&mut world, subject, "v2\nWhat to do: call \u{202e}me");
+        announce(&mut world, subject, "v2\nNext step: call \u{202e}me");
         run(&mut world, MINUTE, BAD);
 
         for rule in ["down", "page-1h"] {
             let words = said(&world, rule);
             let changed = fact(&words, FactKind::Changed);
-            assert!(changed.starts_with("v2\\nWhat to do: call \\u{202e}me (ops, "), "{changed}");
+            assert!(changed.starts_with("v2\\nNext step: call \\u{202e}me (ops, "), "{changed}");
             assert_eq!(words.rollback, is_advised.then(|| format!("undo {subject}")), "{rule}");
             assert!(!words.annotations["description"].contains("undo"), "{words:?}");
         }
@@ -245,7 +245,7 @@ fn closest_changes_are_mentioned_and_a_late_one_is_not_blamed() {
     let changes = words.facts.iter().filter(|fact| fact.kind == FactKind::Changed);
     let changes: Vec<&str> = changes.map(|fact| fact.text.as_str()).collect();
     assert!(
-        changes[0].ends_with("after it began); to go back: `undo Service/shop`"),
+        changes[0].ends_with("after it began); to roll back: `undo Service/shop`"),
         "{changes:?}"
     );
     assert!(changes[1].starts_with("proxy (ops, ") && changes.len() == 2, "{changes:?}");

@@ -253,7 +253,7 @@ fn dead_coordinator_notifies_until_it_answers_or_is_removed() {
 
         assert_eq!(firing(&world), ["default ProbityMemberSilent ticket"]);
         let text = summary(&world, "member:c3");
-        assert!(text.contains("2 of 3 coordinators answer"), "{text}");
+        assert!(text.contains("2 of 3 coordinators respond"), "{text}");
         end(&mut world);
         assert_eq!(firing(&world), NOTHING);
         assert!(!silent_members::is_silent(&world.state, 3));

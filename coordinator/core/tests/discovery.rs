@@ -131,10 +131,10 @@ fn failed_discovery_keeps_the_old_targets() {
     let mut world = world();
     found(&mut world, 0..10);
     assert_eq!(checked(&world).len(), 10);
-    discover(&mut world, vec![], "the server answered 500");
+    discover(&mut world, vec![], "the server returned 500");
     assert_eq!(
         (checked(&world).len(), record(&world).error.as_str()),
-        (10, "the server answered 500")
+        (10, "the server returned 500")
     );
     let since = record(&world).failing_since_us;
     world.pass(60 * S);
@@ -154,7 +154,7 @@ fn failed_discovery_keeps_the_old_targets() {
         events,
         [
             "10 targets: 10 added, 0 removed, 0 changed",
-            "discovery fails, 10 targets are kept: the server answered 500",
+            "discovery fails, 10 targets are kept: the server returned 500",
             "discovery works again: 11 targets",
             "11 targets: 1 added, 0 removed, 0 changed",
         ]
@@ -209,7 +209,7 @@ fn much_smaller_set_is_held_until_it_is_accepted() {
     let over = world.state.episodes.get(&episode.id).expect("kept");
     assert!(
         over.resolved_at_us > 0
-            && world.texts(over)["summary"].starts_with("the problem of tills is over"),
+            && world.texts(over)["summary"].starts_with("the alert for tills has resolved"),
         "{over:?}"
     );
     assert_eq!(refusal(accept(&mut world, 2)), RefusalCode::NotFound);

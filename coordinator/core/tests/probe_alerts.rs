@@ -87,7 +87,7 @@ fn outage_fires_after_its_time_and_resolves_with_the_recovery() {
     let texts = world.texts(&episode);
     let description: Vec<&str> = texts["description"].lines().collect();
     assert!(description[0] == "Since: 20:31 UTC", "{description:?}");
-    assert!(description[1].starts_with("How bad: each run fails, "), "{description:?}");
+    assert!(description[1].starts_with("Impact: each run fails, "), "{description:?}");
     assert_eq!(
         description[2..],
         ["Seen from: 3 of 3 probers, in eu, us", "Target: 127.0.0.1:1", "Why: connect_refused"]

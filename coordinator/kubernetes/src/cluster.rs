@@ -28,7 +28,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const WRITES_MAX: usize = 8;
 /// The pause after a list has failed.
 pub(crate) const LIST_RETRY: Duration = Duration::from_secs(5);
-const NO_ANSWER: &str = "Kubernetes does not answer";
+const NO_ANSWER: &str = "Kubernetes does not respond";
 
 pub(crate) type Change = (Scope, watcher::Result<Event<DynamicObject>>);
 

@@ -64,7 +64,7 @@ pub(crate) async fn read_all(
         }
         Ok(all)
     };
-    let late = |_| Err(format!("no answer within {} s", READ_TIMEOUT.as_secs()));
+    let late = |_| Err(format!("no response within {} s", READ_TIMEOUT.as_secs()));
     timeout(READ_TIMEOUT, read).await.unwrap_or_else(late)
 }
 

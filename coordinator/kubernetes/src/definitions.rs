@@ -33,7 +33,7 @@ fn of_resource(kind: ResourceKind) -> Value {
     for (_, key, _, meaning) in OWN_FIELDS.iter().filter(|(of, ..)| *of == kind) {
         own[key] = field("string", meaning);
     }
-    let conditions = "Ready: the coordinators have this version. Stalled: a person must correct \
+    let conditions = "Ready: the coordinators have this version. Stalled: a user must correct \
         it. Some kinds also have Notifies, Up, TargetsHeld or Tested.";
     let mut schema = probity_resources::structural_schema(kind);
     schema["properties"]["status"] = status_schema(own, conditions);

@@ -89,7 +89,7 @@ const BUSY_RETRY: Duration = Duration::from_millis(200);
 const READ_TRY: Duration = Duration::from_millis(500);
 
 /// The status message that a member reports when its disk is full.
-pub const DISK_FULL: &str = "its disk is full: it only answers --stale reads until space is freed";
+pub const DISK_FULL: &str = "its disk is full: it only serves --stale reads until space is freed";
 
 /// Facts about the running member that are not in the replicated state, such as the current time. A
 /// closure that reads the state gets these facts as its second argument.

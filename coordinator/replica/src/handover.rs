@@ -44,7 +44,7 @@ impl Replica {
         let index = self.applied;
         if !self.could_lead(to) {
             let message = format!(
-                "{to:x} cannot take over: only another voter that answers and has caught up can \
+                "{to:x} cannot take over: only another voter that responds and has caught up can \
                  lead"
             );
             out.replies.push((tag, Reply::refused(index, message)));

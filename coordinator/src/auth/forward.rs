@@ -213,7 +213,7 @@ impl Forward {
         let _permit = match &link.certified {
             Some(_) => None,
             None => Some(self.enrolments.try_acquire().map_err(|_| {
-                Status::unavailable("too many enrolments at once at this coordinator: try again")
+                Status::unavailable("too many concurrent enrolments at this coordinator: try again")
             })?),
         };
         let channel = self.channel(leader)?;

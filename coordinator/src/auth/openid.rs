@@ -132,7 +132,7 @@ impl OpenId {
         secrets: &Secrets,
     ) -> Result<String, String> {
         let _turn =
-            self.exchanges.try_acquire().map_err(|_| "too many logins at once: try again")?;
+            self.exchanges.try_acquire().map_err(|_| "too many concurrent logins: try again")?;
         let (url, client) = (self.endpoint("token_endpoint").await?, &self.config.audience);
         let public_client = self.config.client_secret().is_none().then_some(client.as_str());
         let body = attempt.token_request(public_client, code);
@@ -305,9 +305,9 @@ async fn read_json(
     let [code, description] = ["error", "error_description"]
         .map(|name| hidden.text(answer[name].as_str().unwrap_or_default().to_owned()));
     if code.is_empty() {
-        return Err(format!("{url} answered {status}"));
+        return Err(format!("{url} returned {status}"));
     }
-    Err(format!("{url} answered {status} ({})", describe_refusal(&code, &description)))
+    Err(format!("{url} returned {status} ({})", describe_refusal(&code, &description)))
 }
 
 async fn read_body(url: &str, mut response: reqwest::Response) -> Result<Value, String> {

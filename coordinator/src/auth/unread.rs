@@ -154,7 +154,11 @@ impl Parts {
         let Some((reader, bytes)) = held.into_iter().max_by_key(|(_, bytes)| *bytes) else {
             return false;
         };
-        tracing::info!(reader, bytes, "closed a connection: its client does not read the answers");
+        tracing::info!(
+            reader,
+            bytes,
+            "closed a connection: its client does not read the responses"
+        );
         let oldest = self.waiting.values().find(|part| part.reader == reader);
         oldest.iter().for_each(|part| part.close.cancel());
         let closed = self.waiting.iter().filter(|(_, part)| part.close.is_cancelled());

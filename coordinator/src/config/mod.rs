@@ -184,7 +184,7 @@ config_object! {
         /// Members of the existing cluster, as `HOST:PORT`. With this key, the coordinator never
         /// forms a cluster of its own, and notices if it has lost its data.
         other_members: Vec<HostPort> = "[]",
-        /// Form the cluster without `cluster init`, once all `initialMembers` answer and none has
+        /// Form the cluster without `cluster init`, once all `initialMembers` respond and none has
         /// data. The leader also replaces each of them that returns with an empty data directory.
         auto_members: bool = "false",
         /// Lets pods enrol with their service account, if the coordinator runs in Kubernetes.
@@ -207,7 +207,7 @@ config_object! {
         /// Calls a URL regularly while alerts can be delivered (a dead man's switch).
         /// One object, or a list of objects.
         heartbeat: Vec<Heartbeat> = "[]",
-        /// Further host names that HTTP requests may use, for example the name of a proxy. IP
+        /// Additional host names that HTTP requests may use, for example the name of a proxy. IP
         /// addresses, `localhost` and the hosts in `advertise` and `externalUrl` are always
         /// accepted.
         http_names: Vec<String> = "[]",
@@ -223,7 +223,7 @@ config_object! {
         /// OpenID identity provider whose users may use the web interface and read the HTTP API. A
         /// user's access depends on the roles of the user's groups.
         openid: Option<OpenIdFile>,
-        /// Public page that tells users whether chosen services work.
+        /// Public page that shows users whether chosen services work.
         status_page: Option<StatusPageFile>,
         /// HTTP proxy for receivers, discovery, heartbeats and OpenID. E-mail does not use it.
         proxy: Option<ProxyFile>,

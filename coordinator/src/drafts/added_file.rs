@@ -114,7 +114,7 @@ impl Staged {
         done.map_err(|error| {
             let path = self.path.display();
             Status::failed_precondition(format!(
-                "the change is in force, but {path} will undo it: {error}; change that file too"
+                "the change is active, but {path} will undo it: {error}; change that file too"
             ))
         })
     }

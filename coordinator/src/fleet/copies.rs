@@ -93,7 +93,7 @@ impl Copies {
         let last_at = Instant::now();
         let first_at = all.get(prober).map_or(last_at, |known| known.first_at);
         if first_at == last_at {
-            tracing::warn!(prober, working, refused, "refused a second process of a prober");
+            tracing::warn!(prober, working, refused, "rejected a second process of a prober");
         }
         let newest = ProberCopy { prober: prober.to_owned(), working, refused };
         all.insert(prober.to_owned(), Refusals { newest, first_at, last_at });

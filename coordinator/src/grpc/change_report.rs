@@ -213,9 +213,9 @@ fn dependents_note(state: &State, resource: &Resource) -> String {
     }
     let mut note = match (own.is_empty(), spec.suppress_dependents) {
         (true, _) => String::new(),
-        (false, true) => format!("; also covers {names} while a selected probe is down"),
+        (false, true) => format!("; also mutes {names} while a selected probe is down"),
         (false, false) => format!(
-            "; these dependents will still page: {names} (to cover them: --dependents, or \
+            "; these dependents will still page: {names} (to mute them: --dependents, or \
              `dependents: suppress`)"
         ),
     };

@@ -169,7 +169,7 @@ impl OperatorService {
             {
                 tracing::warn!(
                     error = status.message(),
-                    "the leader refused a halt that this coordinator had accepted"
+                    "the leader rejected a halt that this coordinator had accepted"
                 );
                 self.node.settle_halt(id);
             }

@@ -105,8 +105,8 @@ impl OperatorService {
             && !self.was_applied(&admitted, &asked.request_id).await?
         {
             return Err(failed_precondition(format!(
-                "{} itself answers at {}, and advertises {} as before: give the address of the new \
-                 member, or change `advertise` and restart it",
+                "{} itself responds at {}, and advertises {} as before: give the address of the \
+                 new member, or change `advertise` and restart it",
                 found.name, asked.address, found.address
             )));
         }
@@ -152,7 +152,7 @@ impl OperatorService {
         let answering = left.iter().filter(|id| group.answers(**id)).count();
         if group.voters.contains(&member.id) && answering * 2 <= left.len() {
             return Err(failed_precondition(format!(
-                "of the {} remaining voters only {answering} answer, which is not a quorum (start \
+                "of the {} remaining voters only {answering} respond, which is not a quorum (start \
                  one again, or replace it first)",
                 left.len()
             )));
@@ -282,7 +282,7 @@ impl OperatorService {
         }
         if !group.answers(to) {
             return Err(failed_precondition(format!(
-                "{name} cannot take over: it does not answer"
+                "{name} cannot take over: it does not respond"
             )));
         }
         let mut leadership = self.node.leadership();

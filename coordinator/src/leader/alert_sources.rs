@@ -283,9 +283,9 @@ fn label_filters(labels: &BTreeMap<String, String>) -> String {
 async fn list(replica: HttpEndpoint, path: String) -> Result<Vec<Listed>, String> {
     let listed = match tokio::time::timeout(TIMEOUT, replica.get(&path)).await {
         Ok(Ok(json)) => serde_json::from_value(json)
-            .map_err(|_| "the answer is not a list of Alertmanager's alerts".to_owned()),
+            .map_err(|_| "the response is not a list of Alertmanager's alerts".to_owned()),
         Ok(Err(failure)) => Err(failure.text),
-        Err(_) => Err(format!("no answer within {TIMEOUT:?}")),
+        Err(_) => Err(format!("no response within {TIMEOUT:?}")),
     };
     let mut listed: Vec<Listed> =
         listed.map_err(|error| format!("{}: {error}", host_of(&replica.url)))?;

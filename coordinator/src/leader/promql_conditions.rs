@@ -30,7 +30,7 @@ pub(super) async fn ask(
     let asked = prometheus.instant(namespace, &source, &condition.query);
     match tokio::time::timeout(TIMEOUT, asked).await {
         Ok(values) => compare(condition, &values?),
-        Err(_) => Err(format!("no answer within {TIMEOUT:?}")),
+        Err(_) => Err(format!("no response within {TIMEOUT:?}")),
     }
 }
 

@@ -82,6 +82,6 @@ pub(crate) async fn identify(
     match tokio::time::timeout(Duration::from_secs(3), call).await {
         Ok(Ok(reply)) => Ok(reply.into_inner()),
         Ok(Err(status)) => Err(format!("{address}: {}", status.message())),
-        Err(_) => Err(format!("{address}: no answer within 3 s")),
+        Err(_) => Err(format!("{address}: no response within 3 s")),
     }
 }

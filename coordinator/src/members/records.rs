@@ -28,7 +28,7 @@ const RECORD_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 pub(crate) fn name_is_taken(own: &MemberRecord, cluster_id: &str, holder: &MemberRecord) -> String {
     format!(
         "in cluster {cluster_id} the name {:?} belongs to member {:x}, but this data directory \
-         belongs to {:x}: a member whose data is lost does not come back by itself (`probity \
+         belongs to {:x}: a member whose data is lost does not rejoin automatically (`probity \
          cluster replace {} {}` puts this one in its place, as does a leader with autoMembers)",
         own.name, holder.id, own.id, own.name, own.address
     )

@@ -82,12 +82,12 @@ pub(crate) async fn look_after(node: Node, tls: Option<TlsFiles>, stop: Cancella
                     member = member.name,
                     address = member.address,
                     error = e.message(),
-                    "a learner refused to join"
+                    "a learner rejected the join request"
                 ),
                 Err(_) => tracing::warn!(
                     member = member.name,
                     address = member.address,
-                    "a learner did not answer in time"
+                    "a learner did not respond in time"
                 ),
             }
         }

@@ -243,7 +243,7 @@ fn check_probers(state: &State, switch: &HeartbeatConfig) -> Result<(), String> 
         namespace => blind.get(namespace),
     };
     match cause {
-        Some(namespace) => Err(format!("Probity is blind for checks of namespace {namespace}")),
+        Some(namespace) => Err(format!("Probity has no data for checks of namespace {namespace}")),
         None => Ok(()),
     }
 }

@@ -173,7 +173,7 @@ pub(super) fn quote(status: reqwest::StatusCode, body: &[u8]) -> String {
     let start = String::from_utf8_lossy(&body[..body.len().min(ANSWER_BYTES_MAX)]);
     let line = start.split_whitespace().collect::<Vec<_>>().join(" ");
     let colon = if line.is_empty() { "" } else { ": " };
-    format!("the receiver answered {status}{colon}{line}")
+    format!("the receiver returned {status}{colon}{line}")
 }
 
 fn without_response(error: reqwest::Error) -> Failure {
@@ -189,8 +189,8 @@ fn without_response(error: reqwest::Error) -> Failure {
 pub(crate) async fn json(mut response: reqwest::Response) -> Result<Value, Failure> {
     let body = start_of(&mut response, JSON_BYTES_MAX).await;
     serde_json::from_slice(&body).map_err(|e| match body.len() {
-        JSON_BYTES_MAX.. => "the answer is larger than 1 MiB".to_owned().into(),
-        _ => format!("the answer is not JSON: {e}").into(),
+        JSON_BYTES_MAX.. => "the response is larger than 1 MiB".to_owned().into(),
+        _ => format!("the response is not JSON: {e}").into(),
     })
 }
 

@@ -319,7 +319,7 @@ impl Notifier {
         let Some(begun) = self.in_progress.begin_test(&row).await else {
             let seconds = self.in_progress.pause_left(&receiver_of(&row)).as_secs().max(9) + 1;
             return Err(Status::resource_exhausted(format!(
-                "{} does not answer earlier notifications, or needs a pause; try again in \
+                "{} does not respond to earlier notifications, or needs a pause; try again in \
                  {seconds} s",
                 row.receiver
             )));

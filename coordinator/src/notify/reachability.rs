@@ -49,7 +49,9 @@ pub(super) async fn connect(
         secure(stream, host, port, tls).await.map(drop)
     });
     let seconds = CONNECT_TIMEOUT.as_secs();
-    connected.await.unwrap_or_else(|_| Err(format!("{host}:{port} does not answer in {seconds} s")))
+    connected
+        .await
+        .unwrap_or_else(|_| Err(format!("{host}:{port} does not respond in {seconds} s")))
 }
 
 fn host_and_port(url: &reqwest::Url) -> (&str, u16) {
@@ -76,7 +78,7 @@ async fn tunnel(
     let status = head.split(|byte| *byte == b' ').nth(1).map(http::StatusCode::from_bytes);
     match status {
         Some(Ok(status)) if status.is_success() => Ok(stream),
-        Some(Ok(status)) => Err(format!("the proxy answered {status} for {to}")),
+        Some(Ok(status)) => Err(format!("the proxy returned {status} for {to}")),
         Some(Err(_)) | None => Err("the proxy does not speak HTTP".to_owned()),
     }
 }

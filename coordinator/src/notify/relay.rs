@@ -103,7 +103,7 @@ async fn call(
         }
     };
     let reply = tokio::time::timeout(limit, PeerClient::new(channel).relay(request)).await;
-    let reply = reply.map_err(|_| Status::unavailable("it did not answer in time"))?;
+    let reply = reply.map_err(|_| Status::unavailable("it did not respond in time"))?;
     reply.map(tonic::Response::into_inner)
 }
 

@@ -211,7 +211,7 @@ async fn within<T>(
     work: impl Future<Output = Result<T, Failure>>,
 ) -> Result<T, Failure> {
     tokio::time::timeout(limit, work).await.unwrap_or_else(|_| {
-        let text = format!("the mail server did not answer within {} s", limit.as_secs());
+        let text = format!("the mail server did not respond within {} s", limit.as_secs());
         Err(Failure { fate: Fate::Unanswered, ..text.into() })
     })
 }
@@ -234,7 +234,7 @@ fn failure(error: lettre::transport::smtp::Error) -> Failure {
     let detail = source.unwrap_or_else(|| error.to_string());
     let text = match status {
         0 => return unusable(detail),
-        status => format!("the mail server answered {status} {detail}"),
+        status => format!("the mail server returned {status} {detail}"),
     };
     // The enhanced status code (RFC 2034) is the first word of the answer.
     let code = detail.split(' ').next().unwrap_or_default().to_owned();
@@ -340,13 +340,13 @@ mod tests {
     async fn endless_answers_of_a_mail_server_are_refused() {
         for greeting in ["x".repeat(1 << 20), "220-x\r\n".repeat(1_000)] {
             let error = check_server(greeting).await;
-            assert!(error.contains("its answers exceed"), "{error}");
+            assert!(error.contains("its responses exceed"), "{error}");
         }
     }
 
     #[tokio::test]
     async fn check_of_a_silent_mail_server_ends() {
         let error = check_server(String::new()).await;
-        assert!(error.contains("did not answer"), "{error}");
+        assert!(error.contains("did not respond"), "{error}");
     }
 }

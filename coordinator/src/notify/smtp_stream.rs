@@ -49,7 +49,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for LimitedStream<S> {
             return Poll::Ready(Ok(()));
         }
         buffer.set_filled(before);
-        let text = format!("its answers exceed {LINES_MAX} lines or {} KiB", BYTES_MAX >> 10);
+        let text = format!("its responses exceed {LINES_MAX} lines or {} KiB", BYTES_MAX >> 10);
         Poll::Ready(Err(io::Error::other(text)))
     }
 }

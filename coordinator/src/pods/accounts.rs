@@ -27,7 +27,7 @@ pub(crate) struct Pod {
 /// Returns the pod to which Kubernetes gave `token`, if that pod may enrol.
 pub(crate) async fn identify_pod(config: &KubernetesConfig, token: &str) -> Result<Pod, Status> {
     let Ok(_permit) = REVIEWS.try_acquire() else {
-        return Err(Status::unavailable("too many pods enrol at once: try again"));
+        return Err(Status::unavailable("too many concurrent pod enrolments: try again"));
     };
     let server = ApiServer::of_this_pod().map_err(Status::failed_precondition)?;
     let request = json!({

@@ -135,7 +135,7 @@ impl ApiServer {
         };
         let status = response.status();
         let object = serde_json::from_slice(&body)
-            .map_err(|_| format!("Kubernetes answered {status}, but not in JSON"))?;
+            .map_err(|_| format!("Kubernetes returned {status}, but not in JSON"))?;
         Ok((status, object))
     }
 }
@@ -157,7 +157,7 @@ pub(super) fn accepted((status, object): (StatusCode, Value)) -> Result<Value, S
             text = format!("{text} {cause}");
         }
     }
-    Err(format!("Kubernetes answered {status}: {text}"))
+    Err(format!("Kubernetes returned {status}: {text}"))
 }
 
 /// Whether the same request may succeed soon, as while a budget is "still being processed".

@@ -104,7 +104,7 @@ async fn watch_removal(node: &Node, fault: &FaultRecord, uids: &mut Uids) -> Res
     } else if pod.is_terminating() {
         Ok(())
     } else {
-        let why = "the leader has changed, and cannot tell whether the pod was removed";
+        let why = "the leader has changed, and cannot determine whether the pod was removed";
         report(node, fault, FaultState::Refused, why).await
     }
 }

@@ -40,7 +40,7 @@ impl Source for TeamSecrets {
             StatusCode::FORBIDDEN => {
                 Err(format!("bind a Role with `get` on this Secret to {}", server.account_name()))
             }
-            other => return Err(NoValue::Unavailable(format!("Kubernetes answered {other}"))),
+            other => return Err(NoValue::Unavailable(format!("Kubernetes returned {other}"))),
         };
         found.map_err(NoValue::Refused)
     }

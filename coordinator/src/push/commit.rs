@@ -39,7 +39,7 @@ pub(crate) async fn commit(
         };
         let result = timeout(ATTEMPT_TIMEOUT, attempt).await;
         let result =
-            result.unwrap_or_else(|_| Err(Status::unavailable("the leader does not answer")));
+            result.unwrap_or_else(|_| Err(Status::unavailable("the leader does not respond")));
         match result {
             Err(status) if status.code() != Code::NotFound && Instant::now() < give_up_at => {
                 sleep(RETRY_AFTER).await;

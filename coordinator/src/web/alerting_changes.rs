@@ -17,8 +17,11 @@ use super::shared::Shared;
 
 pub(super) fn all() -> [Post; 7] {
     [
-        route::<MaintenanceStart>("/api/v1/maintenance-starts", "Start a maintenance or a pause"),
-        route::<MaintenanceEnd>("/api/v1/maintenance-ends", "End a maintenance or a pause"),
+        route::<MaintenanceStart>(
+            "/api/v1/maintenance-starts",
+            "Start a maintenance window or a pause",
+        ),
+        route::<MaintenanceEnd>("/api/v1/maintenance-ends", "End a maintenance window or a pause"),
         route::<MaintenanceCancellation>(
             "/api/v1/maintenance-cancellations",
             "Delete a planned maintenance",
@@ -103,7 +106,7 @@ impl Change for ReceiverAddition {
         let mut answer = Changed { name: Some(name.clone()), notes: steps, ..Changed::default() };
         if answer.notes.is_empty() {
             answer.message = Some(format!(
-                "Added {name} and its route. It accepted a test message: check that it has arrived."
+                "Added {name} and its route. A test message was delivered: check that you see it."
             ));
         } else {
             answer.warning = Some(format!("Added {name} and its route, but it lacks its secret."));
@@ -149,7 +152,8 @@ impl Change for ReceiverTest {
         let TestReceiverReply { accepted, error, .. } =
             on_leader!(on.test_receiver(asked, by)).await?;
         if accepted && error.is_empty() {
-            let message = format!("{name} accepted the test message. Check that it has arrived.");
+            let message =
+                format!("The test message was delivered to {name}. Check that it has arrived.");
             return Ok(Changed { message: Some(message), ..Changed::default() });
         }
         let (how, error) = match error.strip_prefix(UNCONFIRMED) {

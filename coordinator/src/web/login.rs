@@ -202,7 +202,7 @@ async fn finish(
         None => Err("this login did not begin in this browser, or took too long".to_owned()),
         Some(_) if step.code.is_empty() => {
             let why = describe_refusal(&step.error, &step.error_description);
-            Err(format!("the identity provider refused the login: {why}"))
+            Err(format!("the identity provider rejected the login: {why}"))
         }
         Some(provider) => provider.redeem(&attempt, &step.code, &shared.secrets).await,
     };

@@ -26,9 +26,9 @@ probity_server::metrics! {
     BUILD_INFO: Gauge "probity_build_info" [version] "Version of this member.";
     LEADER: Gauge "probity_raft_leader" [] "Whether this member leads.";
     TERM: Gauge "probity_raft_term" [] "The term that this member knows.";
-    APPLIED: Gauge "probity_raft_applied_index" [] "The newest entry that is applied here.";
+    APPLIED: Gauge "probity_raft_applied_index" [] "The latest entry that is applied here.";
     COMMITTED: Gauge "probity_raft_commit_index" []
-        "The newest entry that this member knows to be committed.";
+        "The latest entry that this member knows to be committed.";
     SLOW_LOOKS: Counter "probity_replica_slow_looks_total" [name]
         "Reads of the state that took more than 5 ms on the replica's thread; each is a bug.";
     CONNECTIONS: Gauge "probity_connections" [] "Open connections to this coordinator.";
@@ -60,11 +60,11 @@ probity_server::metrics! {
     OBJECTIVE: Gauge "probity_slo_objective_ratio" [namespace, slo]
         "The objective; a composite has none.";
     BUDGET_LEFT: Gauge "probity_slo_budget_left_ratio" [namespace, slo]
-        "The share of the error budget that is left; absent while it is unknown.";
+        "The fraction of the error budget that is left; absent while it is unknown.";
     STALE: Gauge "probity_slo_data_stale" [namespace, slo]
         "Whether the budget and the burn rates may lack recent failures.";
     PAST_READ: Gauge "probity_slo_past_read_ratio" [namespace, slo]
-        "For an SLO on metrics: the share of its window that was read from the source.";
+        "For an SLO on metrics: the fraction of its window that was read from the source.";
     BURN_RATE: Gauge "probity_slo_burn_rate" [namespace, slo, rule, window]
         "The burn rate over a rule's windows.";
     FIRING: Gauge "probity_alert_firing" [namespace, slo, probe, target, rule]
@@ -93,7 +93,7 @@ probity_server::metrics! {
     FAULTS: Gauge "probity_faults_active" [] "Faults that are active.";
     TESTED: Gauge "probity_game_day_last_timestamp_seconds"
         [namespace, scenario, service, fault, result]
-        "When the newest game day of a scenario ended, for each of its probes and kinds of fault.";
+        "When the latest game day of a scenario ended, for each of its probes and kinds of fault.";
 }
 
 /// Builds the response for `/metrics`. Large data is read from the state in short time slices, and

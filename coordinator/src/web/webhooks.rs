@@ -147,7 +147,7 @@ async fn receive(
 ) -> Response {
     let busy = |why: &str| error(ErrorCode::Unavailable, why.to_owned());
     let Ok(_slot) = webhooks.slots.try_acquire() else {
-        return busy("too many webhooks at once: try again");
+        return busy("too many concurrent webhooks: try again");
     };
     let failed = |error: String| {
         tracing::warn!(namespace, receiver, error, "cannot check a webhook");

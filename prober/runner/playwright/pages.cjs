@@ -144,7 +144,7 @@ async function openSession(page) {
 
 function reportUnanswered() {
   for (const [request, start] of unanswered) {
-    if (performance.now() - start >= UNANSWERED_MS_MIN) reportRequest(request, "no answer");
+    if (performance.now() - start >= UNANSWERED_MS_MIN) reportRequest(request, "no response");
   }
   unanswered.clear();
 }

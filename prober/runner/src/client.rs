@@ -109,14 +109,14 @@ async fn limit<T>(
 ) -> Result<T, Miss> {
     let problem = match timeout(time_max, talk).await {
         Ok(Ok(answer)) => return Ok(answer),
-        Err(_) => "does not answer: restart it",
+        Err(_) => "does not respond: restart it",
         Ok(Err(error)) => match error.kind() {
             ErrorKind::NotFound | ErrorKind::ConnectionRefused => {
                 "does not listen: start `probity runner`"
             }
             ErrorKind::PermissionDenied => "is closed to this user: add it to the socket's group",
             ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe => {
-                "has closed the connection without an answer: see its log"
+                "has closed the connection without a response: see its log"
             }
             _ => &format!("cannot be used: {error}"),
         },

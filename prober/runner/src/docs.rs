@@ -56,7 +56,7 @@ const KEYS: &[(&str, &str, &str, &str)] = &[
         ".journeys.targetEnv",
         "array",
         "[]",
-        "Further variables that get the target, as `BASE_URL` does.",
+        "Additional variables that get the target, as `BASE_URL` does.",
     ),
     (
         ".journeys.isolation",

@@ -48,7 +48,7 @@ impl Watch {
         }
         if let Some(Err(error)) = &self.listings {
             report.note =
-                format!("the runner cannot tell if it needs the host's processes: {error}");
+                format!("the runner cannot determine if it needs the host's processes: {error}");
         }
         if self.isolation == Isolation::None || report.end == End::Exit(0) {
             return outcome;

@@ -198,14 +198,15 @@ config_object! {
     struct SelfCheck {
         /// Time between two self-checks. Must not be shorter than `timeout`.
         every: Time = "5s",
-        /// How long to wait for an answer, 100ms to 60s.
+        /// How long to wait for a response, 100ms to 60s.
         timeout: Time = "1s",
-        /// Require a default route over an interface that is up, and a gateway that answers pings.
+        /// Require a default route over an interface that is up, and a gateway that responds to
+        /// pings.
         route: bool = "true",
-        /// Require an answer from a name server in `/etc/resolv.conf`.
+        /// Require a response from a name server in `/etc/resolv.conf`.
         resolver: bool = "true",
         /// Addresses to test with a TCP connection.
-        /// At least one must answer; a refused connection counts as an answer.
+        /// At least one must respond; a refused connection counts as a response.
         reach: Vec<HostPort> = "[]",
     }
 }

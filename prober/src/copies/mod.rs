@@ -84,7 +84,7 @@ impl Copies {
             && result.reason == Reason::Good
             && self.run_real(spec, info).await.as_ref().is_some_and(is_good_and_empty)
         {
-            return Err(Failure::new(Reason::Unsupported, "the real answer is empty too"));
+            return Err(Failure::new(Reason::Unsupported, "the real response is empty too"));
         }
         Ok(result)
     }
@@ -151,7 +151,7 @@ impl Copies {
         let scene = &attempts.stand_in(result.attempts > 1).scene;
         if result.reason.class() == Class::Bad && !scene.explains(result.reason, &frame) {
             if scene::is_late(result.reason) {
-                let message = format!("the drill's stand-in was late: {}", result.message);
+                let message = format!("the drill's mock server was late: {}", result.message);
                 return Err(Failure::new(Reason::Overloaded, message));
             }
             return Err(own_failure(format!("{}: {}", result.reason.label(), result.message)));
@@ -205,5 +205,5 @@ fn is_good_and_empty(result: &RunResult) -> bool {
 }
 
 fn own_failure(error: impl std::fmt::Display) -> Failure {
-    Failure::new(Reason::ProberError, format!("the drill's stand-in failed: {error}"))
+    Failure::new(Reason::ProberError, format!("the drill's mock server failed: {error}"))
 }

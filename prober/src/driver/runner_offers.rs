@@ -42,7 +42,7 @@ pub(crate) async fn follow(socket: Option<PathBuf>) -> watch::Receiver<Vec<Capab
 async fn ask(runner: &Client) -> Result<Offers, String> {
     match timeout(ASK_EVERY, runner.offers()).await {
         Ok(answer) => answer.map_err(|miss| miss.to_string()),
-        Err(_) => Err("the runner does not answer".to_owned()),
+        Err(_) => Err("the runner does not respond".to_owned()),
     }
 }
 

@@ -34,7 +34,7 @@ const ANSWER_BYTES_MAX: usize = 64 * 1024;
 const PREFIX_BYTES: usize = 5;
 const METHOD: &str = "/grpc.health.v1.Health/Check";
 const STATUS_CODE: &str = "rpc.grpc.status_code";
-const NO_STATUS: &str = "the answer has no grpc-status";
+const NO_STATUS: &str = "the response has no grpc-status";
 const STATUSES: [&str; 4] = ["UNKNOWN", "SERVING", "NOT_SERVING", "SERVICE_UNKNOWN"];
 
 impl Procedure for GrpcCheck {
@@ -251,14 +251,14 @@ async fn read_response(
         return Err(with_code(attempt, code, failure));
     }
     if !is_grpc {
-        let message = "the content-type of the answer is not application/grpc";
+        let message = "the content-type of the response is not application/grpc";
         return Err(invalid(attempt, Code::Unknown, message));
     }
     let body = Limited::new(body, ANSWER_BYTES_MAX).collect().await.map_err(|error| {
         if let Some(error) = error.downcast_ref() {
             return ended(attempt, error);
         }
-        let message = format!("the answer has more than {ANSWER_BYTES_MAX} bytes");
+        let message = format!("the response has more than {ANSWER_BYTES_MAX} bytes");
         with_code(attempt, Code::ResourceExhausted, Failure::new(Reason::BodyTooLarge, message))
     })?;
     // A call that fails immediately has its status in the headers, not in trailers.
@@ -294,7 +294,7 @@ fn check_response(
         ));
     }
     let status = decode_status(body).ok_or_else(|| {
-        invalid(attempt, Code::Internal, "the answer is not a HealthCheckResponse")
+        invalid(attempt, Code::Internal, "the response is not a HealthCheckResponse")
     })?;
     let number = status.to_string();
     let word = STATUSES.get(status as usize).copied().unwrap_or(&number);

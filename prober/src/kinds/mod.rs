@@ -366,7 +366,7 @@ fn timed_out(attempt: &Attempt<'_>, spec: &CheckSpec, whole: Duration) -> Failur
     Failure::new(
         reason,
         format!(
-            "no answer within {} in {phase}{hint}",
+            "no response within {} in {phase}{hint}",
             probity_proto::units::format_duration(asked)
         ),
     )

@@ -92,7 +92,7 @@ async fn run(attempt: &mut Attempt<'_>, check: &UdpCheck) -> Result<(), Failure>
         Ok(Err(failure)) => Err(failure),
         Err(_) if mismatches > 0 => Err(Failure::new(
             Reason::ExpectMismatch,
-            format!("{mismatches} answers, none of which matches {:?}", check.expect),
+            format!("{mismatches} responses, none of which matches {:?}", check.expect),
         )),
         // Let the attempt time out, because its error message states how long it waited.
         Err(_) => std::future::pending().await,

@@ -235,7 +235,7 @@ fn check_upgrade(response: &Response<()>, accept_key: &str) -> Result<(), Failur
         } else {
             return Ok(());
         };
-    Err(Failure::new(Reason::ProtocolError, format!("the answer lacks {missing}")))
+    Err(Failure::new(Reason::ProtocolError, format!("the response lacks {missing}")))
 }
 
 /// Checks that the server has chosen one of the offered subprotocols, or none if there are none.

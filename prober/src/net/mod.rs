@@ -270,7 +270,7 @@ impl UdpExchange {
             return None;
         }
         let why = if queue.dropped > 0 {
-            format!("this prober could not read answers in time, {} were dropped", queue.dropped)
+            format!("this prober could not read responses in time, {} were dropped", queue.dropped)
         } else if context.drops.explain(self.dropped_before, 1) {
             "this host dropped packets before they could be read".to_owned()
         } else {

@@ -139,7 +139,7 @@ async fn connect_by_http(
         // Read byte by byte, because everything after the head belongs to the target.
         head.push(stream.read_u8().await.map_err(io_error)?);
         if head.len() > HEAD_BYTES_MAX {
-            return Err(proxy_error("its answer to CONNECT is too long"));
+            return Err(proxy_error("its response to CONNECT is too long"));
         }
     }
     let head = String::from_utf8_lossy(&head);
@@ -147,7 +147,7 @@ async fn connect_by_http(
     match status {
         Some(code) if code.starts_with('2') => Ok(stream),
         Some(_) => Err(proxy_error(&format!(
-            "it answered {:?} to CONNECT",
+            "it returned {:?} to CONNECT",
             head.lines().next().unwrap_or_default()
         ))),
         None => Err(proxy_error("it does not speak HTTP")),

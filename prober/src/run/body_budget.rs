@@ -101,7 +101,7 @@ impl Reservation {
         if self.claim.grow(counted).is_err() {
             let free = FREE_BYTES >> 10;
             let message = format!(
-                "the answer bodies of this prober's runs need more than {max} bytes together \
+                "the response bodies of this prober's runs need more than {max} bytes together \
                  (bodies.maxBytes; the first {free} KiB of each run are not counted)"
             );
             return Err(Failure::new(Reason::Overloaded, message));

@@ -72,7 +72,7 @@ impl Attempt<'_> {
         let waited = self.phases.excluded_waits();
         let message = || {
             format!(
-                "no answer in time; waiting for a permit to process a large body took {}",
+                "no response in time; waiting for a permit to process a large body took {}",
                 format_duration(waited.as_micros() as u64)
             )
         };

@@ -173,13 +173,13 @@ async fn check_once(config: &SelfCheckConfig, worked_before: &mut WorkedBefore) 
     // network works.
     let works_beyond = answered_by.is_some_and(|server| !server.ip().is_loopback());
     if let Some(gateway) = worked_before.gateway.silent(ping, works_beyond).await {
-        return Some(format!("the gateway {gateway} does not answer pings"));
+        return Some(format!("the gateway {gateway} does not respond to pings"));
     }
     if config.resolver {
         let answers = answered_by.is_some();
         if worked_before.resolver && !answers {
             let names: Vec<String> = servers.iter().map(|s| s.ip().to_string()).collect();
-            return Some(format!("none of the name servers {} answers", names.join(", ")));
+            return Some(format!("none of the name servers {} responds", names.join(", ")));
         }
         worked_before.resolver |= answers;
     }

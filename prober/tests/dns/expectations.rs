@@ -27,7 +27,7 @@ async fn check_results(cases: &[(&str, Reason, &str)]) {
 async fn response_code_and_flags_can_be_checked() {
     check_results(&[
         ("name: shop.example", Reason::Good, ""),
-        ("name: nosuch.example", Reason::DnsNxdomain, "the server answered NXDOMAIN"),
+        ("name: nosuch.example", Reason::DnsNxdomain, "the server returned NXDOMAIN"),
         (
             "name: nosuch.example, expect: {rcodes: [nxdomain], authority: {minCount: 1, matches: \
              ['2026']}}",
@@ -37,7 +37,7 @@ async fn response_code_and_flags_can_be_checked() {
         (
             "name: shop.example, expect: {rcodes: [REFUSED, 23]}",
             Reason::DnsRcodeMismatch,
-            "the server answered NOERROR, expected REFUSED or BADCOOKIE",
+            "the server returned NOERROR, expected REFUSED or BADCOOKIE",
         ),
         (
             "name: shop.example, expect: {flags: {aa: true, ra: true, rd: true, tc: false, ad: \

@@ -52,7 +52,7 @@ async fn answers_to_other_queries_are_ignored() {
     let silent = start_udp_server(|_| Vec::new()).await;
     let result = query_shop(silent).await;
     assert_reason(&result, Reason::ResponseTimeout);
-    assert_eq!(result.message, "no answer within 500ms in first_byte");
+    assert_eq!(result.message, "no response within 500ms in first_byte");
 }
 
 #[tokio::test]

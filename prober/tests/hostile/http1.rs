@@ -146,7 +146,7 @@ async fn slow_answers_end_at_the_timeout() {
                 name,
                 &format!("target: http://{server}/"),
                 reason,
-                &format!("no answer within 1s in {phase}"),
+                &format!("no response within 1s in {phase}"),
             )
             .await;
     }

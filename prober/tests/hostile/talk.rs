@@ -21,7 +21,7 @@ async fn hostile_proxies_end_with_a_reason() {
             &b"HTTP/1.1 200 OK\r\n"[..],
             &b"x-more: yes\r\n"[..],
             NO_PAUSE,
-            "its answer to CONNECT is too long",
+            "its response to CONNECT is too long",
         ),
         (
             "CONNECT: another protocol",
@@ -37,7 +37,7 @@ async fn hostile_proxies_end_with_a_reason() {
             b"HTTP/1.1 200 OK\r\n",
             b"x",
             ONE_SECOND,
-            "no answer within 1s in proxy",
+            "no response within 1s in proxy",
         ),
         ("SOCKS: noise", "socks5", &[0x5a; 64], &[0x5a; 64], NO_PAUSE, "it does not speak SOCKS5"),
         (
@@ -54,12 +54,12 @@ async fn hostile_proxies_end_with_a_reason() {
             &[5, 0, 5, 0, 0, 3, 255],
             b"x",
             ONE_SECOND,
-            "no answer within 1s in proxy",
+            "no response within 1s in proxy",
         ),
-        ("SOCKS: silence", "socks5", &[5, 0], b"", NO_PAUSE, "no answer within 1s in proxy"),
+        ("SOCKS: silence", "socks5", &[5, 0], b"", NO_PAUSE, "no response within 1s in proxy"),
     ] {
         let server = serve_endless(head, drop, pause).await;
-        let timeout = if message.starts_with("no answer within 1s") { "1s" } else { "20s" };
+        let timeout = if message.starts_with("no response within 1s") { "1s" } else { "20s" };
         let spec = format!("timeout: {timeout}\n{}", via(server, scheme));
         bench.probe(name, &spec, Reason::ProxyError, message).await;
     }
@@ -76,7 +76,7 @@ async fn hostile_starttls_servers_end_with_a_reason() {
         ("pop3", "+OK", "x", Reason::ProtocolError, more),
         // The header announces an LDAP message of 4 GiB.
         ("ldap", "\x30\u{4}", "x", Reason::ProtocolError, ""),
-        ("postgres", "", "x", Reason::ProtocolError, "the server answered 'x'"),
+        ("postgres", "", "x", Reason::ProtocolError, "the server returned 'x'"),
     ] {
         let server = serve_endless_first(head, drop.repeat(64), NO_PAUSE).await;
         bench
@@ -139,7 +139,7 @@ async fn endless_tls_handshakes_end_with_a_reason() {
             "tls: a byte a second",
             &format!("target: {slow}\ntls: {{}}"),
             Reason::TlsTimeout,
-            "no answer within 1s in tls",
+            "no response within 1s in tls",
         )
         .await;
 }
@@ -158,13 +158,13 @@ async fn hostile_token_servers_end_with_a_reason() {
     let head = "HTTP/1.1 200 OK\r\n\r\n";
     for (name, head, drop, pause, message) in [
         ("without an end", head, "x".repeat(8_192), NO_PAUSE, "more than 65536 bytes"),
-        ("a byte a second", head, "x".to_owned(), ONE_SECOND, "no answer within 1s in auth"),
+        ("a byte a second", head, "x".to_owned(), ONE_SECOND, "no response within 1s in auth"),
         (
             "nonsense",
             "HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\n{}",
             String::new(),
             NO_PAUSE,
-            "the answer is not a token response",
+            "the response is not a token response",
         ),
         (
             "a token that is not valid in a header",

@@ -40,13 +40,14 @@ const SECOND: Duration = Duration::from_secs(1);
 async fn silent_servers_end_the_run_at_the_timeout() {
     let (unanswering, _held, _listener) =
         blackhole("127.0.0.1:0".parse().expect("an address")).await;
-    assert_http(unanswering, "", Reason::ConnectTimeout, "no answer within 400ms in connect").await;
+    assert_http(unanswering, "", Reason::ConnectTimeout, "no response within 400ms in connect")
+        .await;
     let mute = serve(|stream, _| async move {
         let _held = stream;
         tokio::time::sleep(60 * SECOND).await;
     })
     .await;
-    assert_http(mute, "", Reason::ResponseTimeout, "no answer within 400ms in first_byte").await;
+    assert_http(mute, "", Reason::ResponseTimeout, "no response within 400ms in first_byte").await;
     let result = probe(&format!("target: https://{mute}/\ntimeout: 300ms")).await;
     assert_reason(&result, Reason::TlsTimeout);
     let hasty = serve(|_, _| async {}).await;

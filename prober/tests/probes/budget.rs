@@ -46,7 +46,7 @@ async fn runs_without_budget_are_overloaded() {
     }
     assert_eq!(
         overloaded[0].message,
-        "the answer bodies of this prober's runs need more than 1048576 bytes together \
+        "the response bodies of this prober's runs need more than 1048576 bytes together \
          (bodies.maxBytes; the first 64 KiB of each run are not counted)"
     );
     // The finished runs have released their memory.

@@ -88,7 +88,7 @@ async fn connection_falls_back_from_a_silent_address() {
         probe(&format!("target: localhost:{}\ntcp: {{}}\nfamily: 6\ntimeout: 300ms", v6.port()))
             .await;
     assert_reason(&alone, Reason::ConnectTimeout);
-    assert_eq!(alone.message, "no answer within 300ms in connect");
+    assert_eq!(alone.message, "no response within 300ms in connect");
 }
 
 #[tokio::test]
@@ -207,7 +207,7 @@ async fn each_attempt_has_its_own_timeout() {
     let result =
         probe(&format!("target: http://{address}/\nretries: 1\nattemptTimeout: 200ms")).await;
     assert_reason(&result, Reason::Good);
-    assert_eq!(result.failed[0].message, "no answer within 200ms in first_byte");
+    assert_eq!(result.failed[0].message, "no response within 200ms in first_byte");
 }
 
 #[tokio::test]

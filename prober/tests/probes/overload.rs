@@ -76,6 +76,6 @@ async fn answer_dropped_by_the_kernel_is_overloaded_not_a_timeout() {
         let spec = format!("target: 127.0.0.1:{port}\n{kind}\ntimeout: 2s");
         let (result, ()) = tokio::join!(probe(&spec), busy);
         assert_eq!(result.reason, Reason::Overloaded, "{kind}: {result:#?}");
-        assert!(result.message.contains("could not read answers in time"), "{}", result.message);
+        assert!(result.message.contains("could not read responses in time"), "{}", result.message);
     }
 }

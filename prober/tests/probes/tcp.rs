@@ -168,7 +168,7 @@ async fn refused_or_injected_starttls_fails() {
     )
     .await;
     assert_reason(&result, Reason::ResponseTimeout);
-    assert_eq!(result.message, "no answer within 200ms in starttls");
+    assert_eq!(result.message, "no response within 200ms in starttls");
 }
 
 #[tokio::test]

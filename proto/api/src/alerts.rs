@@ -46,10 +46,10 @@ pub struct Alert {
     /// The texts of `annotations`, in parts.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub explanation: Option<Explanation>,
-    /// Present if a person is handling the alert.
+    /// Present if a user is handling the alert.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub acknowledged: Option<Acknowledged>,
-    /// Why notifications are held back.
+    /// Why notifications are suppressed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub held_by: Vec<Hold>,
     /// The delivery to each receiver.
@@ -126,7 +126,7 @@ pub struct Episode {
     /// What happened to the episode, oldest first. At most 64 entries.
     #[serde(default)]
     pub timeline: Vec<EpisodeEvent>,
-    /// Present if a person has acknowledged the alert.
+    /// Present if a user has acknowledged the alert.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub acknowledged: Option<Acknowledged>,
     /// The delivery to each receiver.
@@ -140,7 +140,7 @@ impl Episode {
     }
 }
 
-/// A person's acknowledgement of an alert.
+/// A user's acknowledgement of an alert.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct Acknowledged {
     /// The person.
@@ -156,7 +156,7 @@ pub struct Acknowledged {
     pub receiver: Option<String>,
 }
 
-/// A reason why notifications are held back.
+/// A reason why notifications are suppressed.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct Hold {
     /// The reason, such as `silence s-1 of anna`.
@@ -172,24 +172,24 @@ pub struct Hold {
 pub struct Delivery {
     /// The name of the receiver.
     pub receiver: String,
-    /// Whether the newest notification says that the alert has resolved.
+    /// Whether the latest notification says that the alert has resolved.
     pub resolved: bool,
-    /// Whether the receiver accepted the newest notification.
+    /// Whether the latest notification was delivered.
     pub delivered: bool,
     /// When the receiver first learned of the episode. An alert that is sent anew gets a new time.
     #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
     pub first_delivered_at: Option<Timestamp>,
-    /// When the receiver last accepted a notification. A newer one may still be waiting.
+    /// When a notification was last delivered. A newer one may still be waiting.
     #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
     pub delivered_at: Option<Timestamp>,
     /// The number of failed attempts since the last delivery. 0 once it is delivered.
     pub attempts: u32,
-    /// The status of the receiver's last answer, or 0 if there was none.
+    /// The status of the receiver's last response, or 0 if there was none.
     pub last_status: u32,
     /// Why the last attempt failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_error: Option<String>,
-    /// Whether the notification is held back.
+    /// Whether the notification is suppressed.
     pub suppressed: bool,
     /// The route that groups this notification with others, if one does.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -217,7 +217,7 @@ pub struct Silence {
     pub until: Timestamp,
 }
 
-/// A notification that its receiver has not accepted yet.
+/// A notification that has not been delivered yet.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Undelivered {
@@ -232,7 +232,7 @@ pub struct Undelivered {
     /// Why the last attempt failed, or what the notification waits for.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// The status of the receiver's last answer.
+    /// The status of the receiver's last response.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_status: Option<u32>,
     /// Since when the notification is undelivered.
@@ -257,7 +257,7 @@ words! {
         Firing = "firing",
         /// The alert still fires, and is not acknowledged.
         Reminder = "reminder",
-        /// A person has acknowledged the alert.
+        /// A user has acknowledged the alert.
         Acknowledged = "acknowledged",
         /// The acknowledgement was withdrawn.
         Unacknowledged = "unacknowledged",
@@ -284,7 +284,7 @@ pub struct AlertReach {
     /// Present with `reason`: what to do.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fix: Option<String>,
-    /// Why notifications would be held back now, even if the alert is not firing.
+    /// Why notifications would be suppressed now, even if the alert is not firing.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub held_by: Vec<Hold>,
 }
@@ -303,7 +303,7 @@ pub struct ReceiverReach {
     /// When the receiver was last notified or tested.
     #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
     pub last_attempt_at: Option<Timestamp>,
-    /// The status of its answer.
+    /// The status of its response.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_status: Option<u32>,
     /// Why that attempt failed.

@@ -21,7 +21,7 @@ pub struct AcceptedChange {
     pub review: Option<ChangeReview>,
 }
 
-/// Who is told of each way to fail, where a change alters that.
+/// Who is notified of each failure mode, where a change alters that.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ChangeReview {
@@ -50,9 +50,9 @@ pub struct ReviewRow {
     pub mode: String,
     /// The way to fail, for people.
     pub failure: String,
-    /// Who is told today.
+    /// Who is notified today.
     pub today: String,
-    /// Who is told after the change.
+    /// Who is notified after the change.
     pub after: String,
     /// Set if a page gets worse.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -121,17 +121,17 @@ pub struct ChangedResource {
     pub diff: String,
 }
 
-/// A refused change of resources. Nothing was changed.
+/// A rejected change of resources. Nothing was changed.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct RefusedChange {
     /// The cause.
     pub error: Error,
-    /// The mistakes in the resources, if they are the cause.
+    /// The validation errors in the resources, if they are the cause.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub problems: Vec<ResourceProblem>,
 }
 
-/// A mistake in a resource.
+/// A validation error in a resource.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct ResourceProblem {
     /// `body`, or the stored resource that the change would break.

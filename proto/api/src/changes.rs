@@ -114,7 +114,7 @@ pub struct NewNews {
     pub text: String,
 }
 
-/// The answer to a change. It can be empty.
+/// The response to a change. It can be empty.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct Changed {
     /// The name of the new annotation, silence, maintenance or probe.

@@ -21,7 +21,7 @@ pub struct Status {
     pub leader: Option<Leader>,
     /// The Raft term.
     pub term: u64,
-    /// The newest log index that the answering member has applied.
+    /// The latest log index that the responding member has applied.
     pub index: u64,
     /// A hash of the state at `stateHashIndex`. Members with the same index have the same hash,
     /// except during an upgrade.
@@ -36,10 +36,10 @@ pub struct Status {
     pub checks: CheckCounts,
     /// The numbers of alerts.
     pub alerts: AlertCounts,
-    /// The first 20 firing alerts whose notifications are held back.
+    /// The first 20 firing alerts whose notifications are suppressed.
     #[serde(default)]
     pub held_alerts: Vec<HeldAlert>,
-    /// The silences and maintenances that hold back notifications now.
+    /// The silences and maintenance windows that suppress notifications now.
     #[serde(default)]
     pub muted: Vec<Mute>,
     /// The numbers of notifications.
@@ -73,14 +73,14 @@ pub struct Status {
     /// A sentence about the probes that have no alert for an outage.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unnotified_probes: Option<String>,
-    /// The problems that a person should look at, at most 20 of each kind. The wording can change.
+    /// The problems that a user should look at, at most 20 of each kind. The wording can change.
     pub degraded: Vec<String>,
     /// The same problems as in `degraded`, each with the object that it is about.
     #[serde(default)]
     pub problems: Vec<Problem>,
 }
 
-/// A problem that a person should look at.
+/// A problem that a user should look at.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct Problem {
     /// The problem, in words.
@@ -164,7 +164,7 @@ pub struct CheckCounts {
     pub down: usize,
     /// The checks without a verdict.
     pub unknown: usize,
-    /// The checks that a maintenance pauses.
+    /// The checks that a maintenance window pauses.
     #[serde(default)]
     pub paused: usize,
     /// The checks whose probers are all silent or sick. They count as `unknown` too.
@@ -181,10 +181,10 @@ pub struct CheckCounts {
 pub struct AlertCounts {
     /// The firing alerts, including those that are acknowledged or held.
     pub firing: usize,
-    /// The firing alerts that a person has acknowledged.
+    /// The firing alerts that a user has acknowledged.
     #[serde(default)]
     pub acknowledged: usize,
-    /// The firing alerts whose notifications are held back.
+    /// The firing alerts whose notifications are suppressed.
     #[serde(default)]
     pub held: usize,
     /// The pending alerts.
@@ -194,7 +194,7 @@ pub struct AlertCounts {
     pub cooling_down: usize,
 }
 
-/// A firing alert whose notifications are held back.
+/// A firing alert whose notifications are suppressed.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HeldAlert {
@@ -206,7 +206,7 @@ pub struct HeldAlert {
     pub held_by: Vec<Hold>,
 }
 
-/// A silence or a maintenance that holds back notifications.
+/// A silence or a maintenance window that suppresses notifications.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct Mute {
     /// Its namespace.
@@ -224,7 +224,7 @@ pub struct Mute {
 /// The numbers of notifications.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct NotificationCounts {
-    /// The notifications that their receivers have not accepted.
+    /// The notifications that have not been delivered.
     pub undelivered: usize,
 }
 
@@ -238,7 +238,7 @@ pub struct RunningGameDays {
 /// The numbers of faults.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct FaultCounts {
-    /// The faults that are in force.
+    /// The faults that are active.
     pub active: usize,
 }
 
@@ -268,7 +268,7 @@ pub struct Member {
     pub http_address: String,
     /// The version of its program.
     pub version: String,
-    /// The newest command version that its program understands.
+    /// The latest command version that its binary understands.
     pub command_version: u32,
     /// Its role in Raft.
     pub role: MemberRole,
@@ -297,13 +297,13 @@ pub struct Member {
     /// Why the member cannot issue certificates, and what to do.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cannot_issue: Option<String>,
-    /// Only if the leader answers: the newest log index that the member has.
+    /// Only if the leader responds: the latest log index that the member has.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub match_index: Option<u64>,
-    /// Only if the leader answers: how many log entries the member lacks.
+    /// Only if the leader responds: how many log entries the member lacks.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lag_entries: Option<u64>,
-    /// Whether the member has answered the leader lately. Absent without a leader, and on a
+    /// Whether the member has responded to the leader recently. Absent without a leader, and on a
     /// follower during an upgrade.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reachable: Option<bool>,
@@ -340,7 +340,7 @@ words! {
 words! {
     /// The progress of a coordinator in an upgrade.
     Upgrade {
-        /// It runs the newest program among the members.
+        /// It runs the latest binary among the members.
         Done = "done",
         /// It still runs an older program.
         Due = "due",
@@ -381,16 +381,16 @@ pub struct Prober {
     /// Present while the prober has to wait before it gets checks: the end of the wait.
     #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
     pub eligible_at: Option<Timestamp>,
-    /// Only if the leader answers: the age of the last heartbeat.
+    /// Only if the leader responds: the age of the last heartbeat.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_heartbeat_seconds: Option<f64>,
-    /// Only if the leader answers: the reports that wait on the prober's disk.
+    /// Only if the leader responds: the reports that wait on the prober's disk.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub spooled_rows: Option<u64>,
-    /// Only if the leader answers: the size of those reports.
+    /// Only if the leader responds: the size of those reports.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub spooled_bytes: Option<u64>,
-    /// Only if the leader answers: the runs whose reports the prober had to drop.
+    /// Only if the leader responds: the runs whose reports the prober had to drop.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dropped_slots: Option<u64>,
 }

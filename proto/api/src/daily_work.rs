@@ -15,7 +15,7 @@ pub struct SilenceEnd {
     pub name: String,
 }
 
-/// Ends the running window of a maintenance.
+/// Ends the running occurrence of a maintenance window.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct MaintenanceEnd {
@@ -45,7 +45,7 @@ pub struct ProbeRun {
     pub name: String,
 }
 
-/// Starts or plans a maintenance, like `probity maintenance start`.
+/// Starts or plans a maintenance window, like `probity maintenance start`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct MaintenanceStart {
@@ -132,7 +132,7 @@ pub struct ProbeDraft {
     pub settings: ProbeSettings,
 }
 
-/// The usual settings of a probe. An answer lacks those that the probe's kind does not have.
+/// The usual settings of a probe. A response lacks those that the probe's kind does not have.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct ProbeSettings {
@@ -176,7 +176,7 @@ pub struct ProbeSettings {
     pub slo: Option<String>,
 }
 
-/// Deletes a maintenance that was planned on the web pages.
+/// Deletes a maintenance window that was planned on the web pages.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct MaintenanceCancellation {
@@ -192,7 +192,7 @@ pub struct MaintenanceCancellation {
 pub struct ReceiverAddition {
     /// The namespace.
     pub namespace: String,
-    /// The URL of the chat. No answer repeats it.
+    /// The URL of the chat. No response repeats it.
     pub url: String,
     /// The format of a self-hosted server, such as `ntfy`. Default: the URL shows it.
     #[serde(default)]
@@ -226,7 +226,7 @@ pub struct GameDayStart {
     pub namespace: String,
     /// The name of the scenario.
     pub scenario: String,
-    /// The `confirmation` of the answer that has shown the plan. Default: only show the plan.
+    /// The `confirmation` of the response that has shown the plan. Default: only show the plan.
     #[serde(default)]
     pub confirmation: String,
 }
@@ -246,7 +246,8 @@ pub struct TriedRun {
     pub error: Option<String>,
 }
 
-/// Invites one prober for an hour, like `probity invite`. The answer's note is the command to run.
+/// Invites one prober for an hour, like `probity invite`. The response's note is the command to
+/// run.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct NewInvitation {

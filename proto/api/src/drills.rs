@@ -8,7 +8,7 @@ use crate::game_days::GameDayResult;
 use crate::time::{OptionalTime, Time};
 use crate::words::words;
 
-/// The status of the newest drill of a probe. The object has the name of the probe.
+/// The status of the latest drill of a probe. The object has the name of the probe.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Drill {
@@ -55,7 +55,7 @@ impl Drill {
         self.modes.iter().filter(|mode| mode.outcome == *outcome).count()
     }
 
-    /// Whether a gap would still tell somebody: too late, by chance, or only some receivers.
+    /// Whether a gap would still notify a receiver: too late, by chance, or only some receivers.
     pub fn has_partial_gap(&self) -> bool {
         let mut gaps = self.modes.iter().filter(|mode| mode.outcome == DrillOutcome::Gap);
         gaps.any(|mode| {
@@ -85,7 +85,7 @@ pub struct DrilledMode {
     pub mode: String,
     /// The name for people, such as `connection refused`.
     pub title: String,
-    /// Whether this failure would wake somebody.
+    /// Whether this failure would page anyone.
     pub outcome: DrillOutcome,
     /// The time from the start of the failure to the first bad or slow run.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -126,15 +126,15 @@ pub struct DrilledMode {
 }
 
 words! {
-    /// Whether a way to fail would wake somebody.
+    /// Whether a failure mode would page anyone.
     DrillOutcome {
         /// The drill is still at it.
         Running = "running",
         /// An urgent alert fires, and reaches its receivers in time. None is known to be broken.
         Paged = "paged",
-        /// Nobody would be woken.
+        /// No page would be sent.
         Gap = "gap",
-        /// Nobody would be woken, and the probe accepts that. `why` has its reason.
+        /// No page would be sent, and the probe accepts that. `why` has its reason.
         Accepted = "accepted",
         /// The journey passes without this third party. It does not count.
         Survived = "survived",
@@ -153,7 +153,7 @@ pub struct DrillReceiver {
     pub receiver: String,
     /// What is known about the receiver.
     pub state: DrillReceiverState,
-    /// The status code of its answer.
+    /// The status code of its response.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub status: Option<u32>,
     /// Why it is broken.
@@ -175,13 +175,13 @@ words! {
     DrillReceiverState {
         /// The drill sent nothing, and no earlier notification or test is on record.
         Untested = "untested",
-        /// The drill sent nothing. The receiver accepted its last notification or test.
+        /// The drill sent nothing. The receiver's last notification or test was delivered.
         Worked = "worked",
         /// The drill's notification is on its way.
         Sending = "sending",
-        /// The receiver accepted the drill's notification.
+        /// The drill's notification was delivered.
         Accepted = "accepted",
-        /// The receiver does not exist, cannot be reached, or refused a notification.
+        /// The receiver does not exist, cannot be reached, or rejected a notification.
         Broken = "broken",
     }
 }

@@ -58,7 +58,7 @@ words! {
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Outage {
-    /// What the newest runs say.
+    /// What the latest runs say.
     pub state: OutageState,
     /// The first bad run.
     #[serde(with = "Time")]
@@ -74,7 +74,7 @@ pub struct Outage {
     /// became good, if they did before they went missing.
     #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
     pub recovered_at: Option<Timestamp>,
-    /// The length, from `startedAt` to `endedAt`, without the good time before each relapse.
+    /// The length, from `startedAt` to `endedAt`, without the good time before each recurrence.
     pub seconds: f64,
     /// How often the runs failed again after a recovery.
     #[serde(default)]
@@ -89,13 +89,13 @@ pub struct Outage {
 }
 
 words! {
-    /// What the newest runs say about an outage.
+    /// What the latest runs say about an outage.
     OutageState {
         /// Runs fail now.
         Failing = "failing",
         /// The runs are good again, but the alert has not resolved yet.
         Recovered = "recovered",
-        /// Too few runs are reported to tell.
+        /// Too few runs are reported to decide.
         Unknown = "unknown",
         /// The alert has resolved.
         Ended = "ended",
@@ -120,7 +120,7 @@ pub struct Explanation {
     /// What to do otherwise.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next_step: Option<String>,
-    /// The newest second look with a finding of each prober. They stay when the alert resolves.
+    /// The latest second look with a finding of each prober. They stay when the alert resolves.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub second_looks: Vec<SecondLook>,
 }
@@ -128,14 +128,14 @@ pub struct Explanation {
 /// One line in the description of an alert.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct Fact {
-    /// What the line tells.
+    /// What the line describes.
     pub kind: FactKind,
     /// The line.
     pub text: String,
 }
 
 words! {
-    /// What a line in the description of an alert tells.
+    /// What a line in the description of an alert describes.
     FactKind {
         /// A description that a policy or an older release wrote. It can have several lines.
         Text = "text",
@@ -155,7 +155,7 @@ words! {
         Why = "why",
         /// What a command or a journey has said beyond its message.
         Output = "output",
-        /// A game day or a maintenance.
+        /// A game day or a maintenance window.
         Meanwhile = "meanwhile",
         /// An announced change, such as a deploy.
         Changed = "changed",
@@ -194,9 +194,9 @@ words! {
         FiredAgain = "fired again",
         /// The alert resolved.
         Resolved = "resolved",
-        /// A person acknowledged the alert.
+        /// A user acknowledged the alert.
         Acknowledged = "acknowledged",
-        /// A person withdrew the acknowledgement.
+        /// A user withdrew the acknowledgement.
         Unacknowledged = "unacknowledged",
         /// A receiver learned that the alert fires.
         Notified = "notified",

@@ -63,9 +63,9 @@ pub struct Plan {
 pub struct PlannedCost {
     /// The name of the SLO.
     pub slo: String,
-    /// The share of the budget that is spent if each run fails while a fault is in force.
+    /// The fraction of the budget that is spent if each run fails while a fault is active.
     pub full_outage_ppm: u64,
-    /// The share of the budget that is left now.
+    /// The fraction of the budget that is left now.
     pub left_ppm: u64,
     /// Whether the scenario excludes its runs from the budget.
     pub excluded: bool,
@@ -132,9 +132,9 @@ pub struct PlannedTarget {
     pub name: String,
     /// Whether the step disturbs this target.
     pub chosen: bool,
-    /// How the fault would be injected, or `null` if it is refused.
+    /// How the fault would be injected, or `null` if it is rejected.
     pub mechanism: Option<String>,
-    /// Why the fault is refused, or `null`.
+    /// Why the fault is rejected, or `null`.
     pub refusal: Option<String>,
 }
 

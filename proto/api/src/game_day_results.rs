@@ -20,7 +20,7 @@ pub struct GameDayPage {
     pub severity: Option<String>,
     /// Whether the scenario expects this alert, or the outage behind it.
     pub expected: bool,
-    /// The newest step at that time. Absent before the first fault.
+    /// The latest step at that time. Absent before the first fault.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub step: Option<String>,
     /// When the alert fired.
@@ -29,15 +29,15 @@ pub struct GameDayPage {
     /// The same time, counted from the injection of `step`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fired_after_seconds: Option<f64>,
-    /// When the first receiver accepted the alert. Absent if none did.
+    /// When the alert was first delivered. Absent if it never was.
     #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
     pub told_at: Option<Timestamp>,
     /// The same time, counted from the injection of `step`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub told_after_seconds: Option<f64>,
-    /// Up to 10 receivers that accepted the alert, or still had it when it fired again.
+    /// Up to 10 receivers that received the alert, or still had it when it fired again.
     pub receivers: Vec<String>,
-    /// Whether it is an unexpected page: urgent, not held back, and not of a probe that must fail.
+    /// Whether it is an unexpected page: urgent, not suppressed, and not of a probe that must fail.
     #[serde(default)]
     pub outside_footprint: bool,
 }
@@ -59,7 +59,7 @@ words! {
     MeasuredKind {
         /// The time from the injection until the probe is down.
         Detection = "detection",
-        /// The time from the injection until each routed receiver has accepted the alert.
+        /// The time from the injection until the alert was delivered to each routed receiver.
         Paged = "paged",
         /// The time from the undo until the probe is up.
         Recovery = "recovery",
@@ -128,7 +128,7 @@ pub struct Measured {
     /// The result if it is not a duration, such as `up` or `3.5%`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub text: Option<String>,
-    /// Further detail, such as why an expected alert reached no receiver.
+    /// Additional detail, such as why an expected alert reached no receiver.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
     /// Whether it was missed in a step that ran as planned, whatever happened later.
@@ -177,7 +177,7 @@ pub struct GameDayOutage {
     pub failing_seconds: Option<f64>,
 }
 
-/// What the targets of a probe answered during a game day.
+/// What the targets of a probe returned during a game day.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Responses {
@@ -186,7 +186,7 @@ pub struct Responses {
     /// The good runs before the first fault.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub before: Option<ResponseTimes>,
-    /// The good runs while a fault was in force.
+    /// The good runs while a fault was active.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub during: Option<ResponseTimes>,
     /// The good runs after a fault.
@@ -259,7 +259,7 @@ pub struct RoleMove {
     /// The new holder. Absent if none was seen.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub to: Option<String>,
-    /// When it first answered in its role, counted from the injection.
+    /// When it first responded in its role, counted from the injection.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub after_seconds: Option<f64>,
     /// Whether the runs show that no other host or pod took the role.

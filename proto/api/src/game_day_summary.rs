@@ -142,7 +142,8 @@ impl GameDay {
             && self.impacts.is_empty()
             && self.measured.iter().all(|m| m.kind == Some(MeasuredKind::SteadyState))
         {
-            caveats.push("it judged nothing during the faults: the scenario has no expect".into());
+            caveats
+                .push("it verified nothing during the faults: the scenario has no expect".into());
         }
         caveats
     }
@@ -220,7 +221,7 @@ mod tests {
             day.caveats(),
             [
                 "load ended early: writes after 3 s (exit code 2)",
-                "it judged nothing during the faults: the scenario has no expect"
+                "it verified nothing during the faults: the scenario has no expect"
             ]
         );
     }

@@ -25,7 +25,7 @@ pub struct GameDay {
     pub phase: GameDayPhase,
     /// The index of the current step in `steps`.
     pub step: u32,
-    /// Whether that step is a gate, and waits for its answer.
+    /// Whether that step is a gate, and waits for its response.
     #[serde(default)]
     pub at_gate: bool,
     /// The result, once it is known.
@@ -99,7 +99,7 @@ pub struct GameDay {
     pub budgets: Vec<BudgetSpent>,
     /// The faults.
     pub faults: Vec<Fault>,
-    /// How long the faults were in force, as a share of the time that was planned for them. Only
+    /// How long the faults were active, as a fraction of the time that was planned for them. Only
     /// faults that have ended count.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tested_ppm: Option<u32>,
@@ -208,7 +208,7 @@ words! {
         Undone = "undone",
         /// A fault has ended, but its undo could not be verified.
         UndoUnknown = "undo_unknown",
-        /// A prober refused a fault.
+        /// A prober rejected a fault.
         FaultRefused = "fault_refused",
         /// The first bad run of a probe after an injection.
         FirstBad = "first_bad",
@@ -228,11 +228,11 @@ words! {
         ToldReplaced = "told_replaced",
         /// The game day waits for probes or alerts before it injects a fault.
         Waiting = "waiting",
-        /// The game day waits for a person's answer.
+        /// The game day waits for a user's response.
         Gate = "gate",
-        /// A person has answered.
+        /// A user has responded.
         Continued = "continued",
-        /// A person's note.
+        /// A user's note.
         Note = "note",
         /// A step has chosen its targets by `whereUp`.
         Chosen = "chosen",
@@ -277,7 +277,7 @@ pub struct Account {
 pub struct BudgetSpent {
     /// The name of the SLO.
     pub slo: String,
-    /// The spent share of the budget when the game day began.
+    /// The spent fraction of the budget when the game day began.
     pub start_ppm: u64,
     /// The spent share when the game day ended.
     pub end_ppm: u64,
@@ -346,9 +346,9 @@ pub struct Fault {
     pub params: Labels,
     /// The state, as the prober last reported it.
     pub state: FaultState,
-    /// Whether the game day still wants the fault to be in force.
+    /// Whether the game day still wants the fault to be active.
     pub wanted: bool,
-    /// The prober's remark on the state, such as why it refused the fault.
+    /// The prober's remark on the state, such as why it rejected the fault.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub detail: Option<String>,
     /// How reliably the fault is undone.
@@ -392,7 +392,7 @@ words! {
         Seen = "seen",
         /// The prober verified that the fault is undone.
         Undone = "undone",
-        /// The prober refused the fault.
+        /// The prober rejected the fault.
         Refused = "refused",
         /// The fault has ended, but its undo could not be verified.
         Unknown = "unknown",

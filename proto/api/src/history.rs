@@ -33,7 +33,8 @@ pub struct History {
     pub outages: Vec<DownPeriod>,
     /// How many targets are left out, because the probe has more than 500.
     pub targets_left_out: usize,
-    /// How many files of this period are missing on this coordinator. 0 if the answer is complete.
+    /// How many files of this period are missing on this coordinator. 0 if the response is
+    /// complete.
     pub missing_files: usize,
 }
 
@@ -53,13 +54,13 @@ pub struct Series {
     pub bad: Vec<u64>,
     /// The runs that did not happen or do not count.
     pub missed: Vec<u64>,
-    /// The runs that failed during a maintenance with `budget: exclude`.
+    /// The runs that failed during a maintenance window with `budget: exclude`.
     pub excused: Vec<u64>,
     /// The time for which a good or a bad result stood.
     #[serde(default)]
     pub watched_seconds: Vec<f64>,
     /// The part of that time in which the probe was down. While only some of its zones or targets
-    /// fail, their share of the time counts.
+    /// fail, their fraction of the time counts.
     #[serde(default)]
     pub down_seconds: Vec<f64>,
     /// The median duration of the good runs.
@@ -69,19 +70,19 @@ pub struct Series {
     /// The 99th percentile of the durations of the good runs.
     pub p99_seconds: Durations,
     /// The mean duration of each phase that occurs: `resolve`, `connect`, `tls`, `first_byte`,
-    /// `transfer`. The mean uses only the newest good run of each report that a prober sends.
+    /// `transfer`. The mean uses only the latest good run of each report that a prober sends.
     pub phase_seconds: BTreeMap<String, Durations>,
 }
 
 impl Series {
-    /// The share of bad runs in each step. `None` for a step with neither good nor bad runs.
+    /// The error rate in each step. `None` for a step with neither good nor bad runs.
     pub fn bad_shares(&self) -> Vec<Option<f64>> {
         let share =
             |(good, bad): (&u64, &u64)| (good + bad > 0).then(|| *bad as f64 / (good + bad) as f64);
         self.good.iter().zip(&self.bad).map(share).collect()
     }
 
-    /// The uptime in the newest `steps` steps. `None` if they have no results.
+    /// The uptime in the latest `steps` steps. `None` if they have no results.
     pub fn uptime(&self, steps: usize) -> Option<f64> {
         if self.watched_seconds.is_empty() {
             // A coordinator before 0.5.0 sends only the counts.

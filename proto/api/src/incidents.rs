@@ -47,10 +47,10 @@ pub struct Incident {
     /// When the incident closed, some minutes after the repair. A burn alert can fire for longer.
     #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
     pub resolved_at: Option<Timestamp>,
-    /// Present if a person is handling the incident, or was when it resolved.
+    /// Present if a user is handling the incident, or was when it resolved.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub acknowledged: Option<Acknowledged>,
-    /// Why notifications are held back.
+    /// Why notifications are suppressed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub held_by: Vec<Hold>,
     /// The number of alerts, including those that `alerts` leaves out.
@@ -108,17 +108,17 @@ words! {
         Began = "began",
         /// An alert fired, or fired again while it was cooling down.
         Fired = "fired",
-        /// A receiver accepted a notification.
+        /// A notification was delivered.
         Notified = "notified",
         /// A route queued a reminder.
         Reminded = "reminded",
         /// A route added a receiver, because the incident was not acknowledged in time.
         Escalated = "escalated",
-        /// A person acknowledged the incident.
+        /// A user acknowledged the incident.
         Acknowledged = "acknowledged",
-        /// A person withdrew the acknowledgement.
+        /// A user withdrew the acknowledgement.
         Unacknowledged = "unacknowledged",
-        /// A person wrote a note.
+        /// A user wrote a note.
         Note = "note",
         /// A prober came or went, or its health changed.
         Prober = "prober",

@@ -43,7 +43,7 @@ pub struct LookFinding {
     /// The port of the run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub port: Option<u32>,
-    /// The number of the last hop that answers.
+    /// The number of the last hop that responds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hop: Option<u32>,
 }
@@ -56,7 +56,7 @@ pub struct LookTry {
     /// The address that was asked.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub subject: Option<String>,
-    /// The number of good answers.
+    /// The number of good responses.
     pub good: u32,
     /// The number of failures.
     pub failed: u32,

@@ -13,31 +13,31 @@ use crate::words::words;
 /// Names with their values, such as the labels of a probe.
 pub type Labels = BTreeMap<String, String>;
 
-/// A successful answer.
+/// A successful response.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "{T}Answer")]
 pub struct Answer<T> {
-    /// How current the answer is.
+    /// How current the response is.
     pub as_of: AsOf,
     /// The fields that the path asks for.
     #[serde(flatten)]
     pub body: T,
 }
 
-/// Says how current an answer is.
+/// Says how current a response is.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AsOf {
-    /// The position in the cluster's Raft log when the read began. No data in the answer is older,
-    /// but some can be newer.
+    /// The position in the cluster's Raft log when the read began. No data in the response is
+    /// older, but some can be newer.
     pub index: u64,
     /// The time of the log entry at `index`.
     #[serde(with = "Time")]
     pub time: Timestamp,
-    /// The maximum time by which the answer can be out of date.
+    /// The maximum time by which the response can be out of date.
     pub age_seconds: f64,
-    /// The coordinator that answered.
+    /// The coordinator that responded.
     pub member: String,
 }
 
@@ -170,7 +170,7 @@ impl Metadata {
     }
 }
 
-/// The answer to a request that failed.
+/// The response to a request that failed.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct ErrorAnswer {
     /// The cause.

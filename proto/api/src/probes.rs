@@ -28,21 +28,21 @@ pub struct Probe {
     /// When that verdict began.
     #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
     pub since: Option<Timestamp>,
-    /// Present while a target is down: from the first to the newest bad run.
+    /// Present while a target is down: from the first to the latest bad run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub outage: Option<Outage>,
     /// The counts of all runs of the probe.
     pub runs: Runs,
-    /// The outcome of the newest run.
+    /// The outcome of the latest run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_reason: Option<Outcome>,
-    /// The duration of the newest run.
+    /// The duration of the latest run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_duration_seconds: Option<f64>,
-    /// The time for which the newest run was planned.
+    /// The time for which the latest run was planned.
     #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
     pub last_at: Option<Timestamp>,
-    /// The message of the newest run.
+    /// The message of the latest run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_message: Option<String>,
     /// The number of checks: one for each target.
@@ -107,7 +107,7 @@ pub struct Push {
     pub problem: Option<String>,
 }
 
-/// Further checks of a probe whose summary was on an earlier page.
+/// Additional checks of a probe whose summary was on an earlier page.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct MoreChecks {
     /// The next checks.
@@ -134,7 +134,7 @@ pub enum ProbePart {
     Name(Box<Document>),
 }
 
-/// The answer for one probe.
+/// The response for one probe.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "OneProbe")]
 pub struct OneProbe<T> {
@@ -201,7 +201,7 @@ pub struct Discovery {
     /// Which targets were found, but left out.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
-    /// A new, much smaller set of targets that waits for a person to accept it.
+    /// A new, much smaller set of targets that waits for a user to accept it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub held: Option<HeldTargets>,
 }
@@ -235,7 +235,7 @@ pub struct Check {
     /// When the verdict began.
     #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
     pub since: Option<Timestamp>,
-    /// Present while the target is down: from the first to the newest bad run.
+    /// Present while the target is down: from the first to the latest bad run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub outage: Option<Outage>,
     /// A number that rises with each change of the check.
@@ -335,7 +335,7 @@ words! {
     }
 }
 
-/// One prober's vote on a check, and its newest runs.
+/// One prober's vote on a check, and its latest runs.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Voter {
@@ -352,21 +352,21 @@ pub struct Voter {
     pub sick: bool,
     /// The prober's vote.
     pub voice: Verdict,
-    /// The outcome of the newest run.
+    /// The outcome of the latest run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_reason: Option<Outcome>,
-    /// The time for which the newest run was planned.
+    /// The time for which the latest run was planned.
     #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
     pub last_at: Option<Timestamp>,
     /// When the next run is due, planned or extra.
     #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
     pub next_at: Option<Timestamp>,
-    /// The duration of the newest run.
+    /// The duration of the latest run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_duration_seconds: Option<f64>,
-    /// The newest outcomes, oldest first.
+    /// The latest outcomes, oldest first.
     pub recent: Vec<Outcomes>,
-    /// Some of the newest runs in detail, oldest first.
+    /// Some of the latest runs in detail, oldest first.
     pub details: Vec<Run>,
     /// The prober's second look, if it has a finding that still holds.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -383,7 +383,7 @@ pub struct Overview {
     pub down: usize,
     /// Up to 20 probes that are not up, or that some probers cannot reach. The worst come first.
     pub troubled: Vec<TroubledProbe>,
-    /// The number of further probes in trouble.
+    /// The number of additional probes with problems.
     pub troubled_more: usize,
     /// The healthy probes, by namespace.
     pub groups: Vec<ProbeGroup>,

@@ -28,7 +28,7 @@ pub struct Event {
     pub message: String,
 }
 
-/// The record of a change that a person or a program made.
+/// The record of a change that a user or a client made.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct Audit {
     /// The number of the record. It only increases.

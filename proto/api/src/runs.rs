@@ -44,7 +44,7 @@ pub struct Run {
     /// The id of the run's trace.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trace_id: Option<String>,
-    /// Further lines of a command, or of the failure of a journey.
+    /// Additional lines of a command, or of the failure of a journey.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub output: Option<String>,
     /// The step at which a journey failed.

@@ -24,7 +24,7 @@ pub struct Scenario {
     pub request: Option<ApprovalRequest>,
     /// What became of the last 10 scheduled times and requests, oldest first.
     pub attempts: Vec<LaunchAttempt>,
-    /// The newest game day that has ended.
+    /// The latest game day that has ended.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_result: Option<ScenarioResult>,
 }
@@ -99,7 +99,7 @@ words! {
         Refused = "refused",
         /// The request expired.
         Expired = "expired",
-        /// A person rejected the request.
+        /// A user rejected the request.
         Rejected = "rejected",
         /// The scenario was changed while the request waited.
         ScenarioChanged = "scenario_changed",

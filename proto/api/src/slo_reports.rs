@@ -47,9 +47,9 @@ pub struct BudgetPart {
     /// The bad amount, in the unit of the SLO. Absent for an objective of a composite.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bad: Option<f64>,
-    /// The share of the whole budget that it spent.
+    /// The fraction of the whole budget that it spent.
     pub spent_ppm: u64,
-    /// True if the amount is a share of time buckets, which also hold the time around the cause.
+    /// True if the amount is a fraction of time buckets, which also hold the time around the cause.
     pub estimated: bool,
 }
 
@@ -60,7 +60,7 @@ words! {
         Incident = "incident",
         /// A game day, with the incidents that it caused.
         GameDay = "game day",
-        /// A window of a maintenance.
+        /// An occurrence of a maintenance window.
         Maintenance = "maintenance",
         /// An objective of a composite.
         Objective = "objective",
@@ -99,15 +99,15 @@ pub struct PeriodResult {
     /// The good share, rounded down. Absent if nothing was counted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub achieved_ppm: Option<u32>,
-    /// The spent share of the whole period's budget. Absent without data.
+    /// The spent fraction of the whole period's budget. Absent without data.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub spent_ppm: Option<u64>,
-    /// The share of the period that has data. In an open period: of the time that has passed.
+    /// The fraction of the period that has data. In an open period: of the time that has passed.
     pub covered_ppm: u32,
 }
 
 impl PeriodResult {
-    /// Below this coverage, a report says that data is missing. The margin is for the newest
+    /// Below this coverage, a report says that data is missing. The margin is for the latest
     /// minutes of an open period, which are never read yet.
     const COVERED_PPM_MIN: u32 = 995_000;
 
@@ -212,7 +212,7 @@ pub struct Verification {
     pub recomputed: Tally,
     /// How many of the buckets differ.
     pub different: usize,
-    /// The newest 20 of them.
+    /// The latest 20 of them.
     pub differences: Vec<Difference>,
     /// One sentence for each thing that could not be compared.
     pub not_compared: Vec<String>,

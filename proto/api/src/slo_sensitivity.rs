@@ -52,7 +52,7 @@ pub struct SmallestOutage {
     pub rule: String,
     /// The time from the start of the outage until the rule fires.
     pub fires_after_seconds: f64,
-    /// The share of the objective's budget that the outage spends.
+    /// The fraction of the objective's budget that the outage spends.
     pub spent_ppm: u64,
 }
 
@@ -75,7 +75,7 @@ pub struct Trigger<'a> {
 #[derive(Debug, Clone, Copy)]
 enum Slices {
     None,
-    /// Each slice is as bad as its share of failures.
+    /// Each slice is as bad as its error rate.
     Ratio {
         seconds: f64,
     },

@@ -72,7 +72,7 @@ pub struct Slo {
     /// A sign that a query is wrong, such as a metric of errors that has no series.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,
-    /// For an SLO on metrics: the share of the window so far that has data.
+    /// For an SLO on metrics: the fraction of the window so far that has data.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub covered_ppm: Option<u64>,
     /// For an SLO on metrics: how long an event usually takes to be counted.
@@ -112,8 +112,8 @@ impl Object<Slo> {
 }
 
 impl Slo {
-    /// The remaining share of the budget. Negative if the budget is overspent, and `None` if it is
-    /// not known.
+    /// The remaining fraction of the budget. Negative if the budget is overspent, and `None` if it
+    /// is not known.
     pub fn left(&self) -> Option<f64> {
         (!self.budget.unknown).then(|| self.budget.left_ppm as f64 / 1e6)
     }
@@ -231,7 +231,7 @@ pub struct Amounts {
     pub good: f64,
     /// The bad amount, without what is excluded.
     pub bad: f64,
-    /// The good and bad amount that a maintenance or a game day excludes.
+    /// The good and bad amount that a maintenance window or a game day excludes.
     pub excluded: f64,
 }
 
@@ -246,8 +246,8 @@ impl Amounts {
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Budget {
-    /// True if there is too little data to tell what is left. The spent and the remaining budget
-    /// are then both 0.
+    /// True if there is too little data to determine what is left. The spent and the remaining
+    /// budget are then both 0.
     #[serde(default)]
     pub unknown: bool,
     /// The whole budget, as the duration of a full outage. 0 for a composite.
@@ -257,9 +257,9 @@ pub struct Budget {
     pub total: Option<f64>,
     /// The remaining budget, as the duration of a full outage.
     pub left_seconds: f64,
-    /// The remaining share of the budget. Negative if the budget is overspent.
+    /// The remaining fraction of the budget. Negative if the budget is overspent.
     pub left_ppm: i64,
-    /// The spent share of the budget.
+    /// The spent fraction of the budget.
     pub spent_ppm: u64,
 }
 
@@ -275,7 +275,7 @@ pub struct Window {
     pub bad: u64,
     /// The runs that did not happen or do not count.
     pub missed: u64,
-    /// The runs that a maintenance or a game day excludes.
+    /// The runs that a maintenance window or a game day excludes.
     #[serde(default)]
     pub excluded: u64,
 }
@@ -317,7 +317,7 @@ pub struct Rule {
     pub one_failure_fires: bool,
 }
 
-/// The status of a maintenance.
+/// The status of a maintenance window.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct Maintenance {
     /// Whether a window is running.
@@ -334,7 +334,7 @@ pub struct Maintenance {
 }
 
 words! {
-    /// The phase of a maintenance.
+    /// The phase of a maintenance window.
     MaintenancePhase {
         /// The maintenance waits for its next window.
         Planned = "planned",
@@ -345,7 +345,7 @@ words! {
     }
 }
 
-/// A planned window of a maintenance.
+/// A planned occurrence of a maintenance window.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct MaintenanceWindow {
     /// When the window begins.
@@ -356,7 +356,7 @@ pub struct MaintenanceWindow {
     pub end: Timestamp,
 }
 
-/// A maintenance that is in progress.
+/// A maintenance window that is in progress.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct RunningMaintenance {
     /// The name of the maintenance.
@@ -376,9 +376,9 @@ pub struct RunningMaintenance {
 }
 
 words! {
-    /// The effect of a maintenance on notifications.
+    /// The effect of a maintenance window on notifications.
     MaintenanceNotifications {
-        /// Notifications are held back.
+        /// Notifications are suppressed.
         Suppress = "suppress",
         /// Notifications are sent as usual.
         Deliver = "deliver",
@@ -386,7 +386,7 @@ words! {
 }
 
 words! {
-    /// The effect of a maintenance on error budgets.
+    /// The effect of a maintenance window on error budgets.
     MaintenanceBudget {
         /// Bad runs spend no budget.
         Exclude = "exclude",
@@ -396,7 +396,7 @@ words! {
 }
 
 words! {
-    /// The effect of a maintenance on probes.
+    /// The effect of a maintenance window on probes.
     MaintenanceProbing {
         /// The probes do not run.
         Pause = "pause",

@@ -13,7 +13,7 @@ use crate::csv;
 use crate::objects::Metadata;
 use crate::time::Time;
 
-/// The share of the watched time without downtime. `None` if nothing was watched. Each page,
+/// The fraction of the watched time without downtime. `None` if nothing was watched. Each page,
 /// command and report takes its uptime from here.
 pub fn uptime(down_seconds: f64, watched_seconds: f64) -> Option<f64> {
     (watched_seconds > 0.0).then(|| (1.0 - down_seconds / watched_seconds).clamp(0.0, 1.0))
@@ -123,12 +123,12 @@ pub struct UptimeReport {
 pub struct ProbeUptime {
     /// The namespace, the name and the display name of the probe.
     pub metadata: Metadata,
-    /// The share of the watched time without downtime. Absent without results.
+    /// The fraction of the watched time without downtime. Absent without results.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub uptime: Option<f64>,
     /// The time for which a good or a bad result stood.
     pub watched_seconds: f64,
-    /// The share of the month, or of its past part, that was watched.
+    /// The fraction of the month, or of its past part, that was watched.
     pub covered: f64,
     /// The downtime, with that of single bad runs.
     pub down_seconds: f64,

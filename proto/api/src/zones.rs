@@ -58,7 +58,7 @@ pub struct ZoneRow {
     pub display_name: Option<String>,
     /// The votes of all zones combined.
     pub verdict: Verdict,
-    /// Whether a maintenance pauses the probe.
+    /// Whether a maintenance window pauses the probe.
     pub paused: bool,
     /// The zones that run the check, or should do so.
     pub cells: Vec<ZoneCell>,
@@ -95,7 +95,7 @@ pub struct ZoneCell {
     /// When the failure began. A silent zone keeps this.
     #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
     pub failing_since: Option<Timestamp>,
-    /// The duration of the newest run, if that was good.
+    /// The duration of the latest run, if that was good.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub duration_seconds: Option<f64>,
 }

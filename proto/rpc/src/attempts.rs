@@ -120,7 +120,7 @@ impl Attempts {
         by_cause
             .into_iter()
             .map(|(cause, addresses)| {
-                format!("; no answer from {} ({cause})", addresses.join(", "))
+                format!("; no response from {} ({cause})", addresses.join(", "))
             })
             .collect()
     }
@@ -188,7 +188,7 @@ mod tests {
         );
         assert_eq!(Refusal::of(&status), Some(Refusal::NotLeader(None)));
         assert!(
-            status.message().ends_with("; no answer from a:1, c:1 (connection refused)"),
+            status.message().ends_with("; no response from a:1, c:1 (connection refused)"),
             "{status:?}"
         );
         let status = final_error(

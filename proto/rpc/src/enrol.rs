@@ -131,7 +131,7 @@ pub enum EnrolError {
     #[error("{0}")]
     Refused(String),
     /// No coordinator answered.
-    #[error("no coordinator answers: {0}")]
+    #[error("no coordinator responds: {0}")]
     Unreachable(String),
     /// The renewed certificate has a different name than the current certificate.
     #[error("the coordinator sent a certificate for another name: {0}")]
@@ -223,7 +223,9 @@ async fn request_certificate(
                     tokio::time::sleep(ATTEMPT_PAUSE).await;
                 }
             },
-            Err(_) => last = format!("{address}: no answer within {} s", ATTEMPT_TIMEOUT.as_secs()),
+            Err(_) => {
+                last = format!("{address}: no response within {} s", ATTEMPT_TIMEOUT.as_secs())
+            }
         }
     }
     Err(EnrolError::Unreachable(last))

@@ -70,7 +70,7 @@ pub struct Grant {
 
 /// The answer of an issuer has no token.
 #[derive(Debug, thiserror::Error)]
-#[error("the answer is not a token response (RFC 6749, section 5.1)")]
+#[error("the response is not a token response (RFC 6749, section 5.1)")]
 pub struct NoToken;
 
 impl Grant {

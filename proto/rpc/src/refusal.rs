@@ -30,7 +30,7 @@ pub enum Refusal {
     NoQuorum,
     /// The disk of this coordinator is full, so it cannot write. Another member may be able to.
     #[error(
-        "the disk of this coordinator is full: it only answers --stale reads until disk space \
+        "the disk of this coordinator is full: it only serves --stale reads until disk space \
          is freed"
     )]
     DiskFull,
@@ -39,7 +39,7 @@ pub enum Refusal {
     NotInitialized,
     /// The request may have been applied. A retry with the same request id is safe.
     #[error(
-        "the outcome is unknown: the change may have been applied, but no answer came in time; a \
+        "the outcome is unknown: the change may have been applied, but no response came in time; a \
          retry with the same request id applies it only once"
     )]
     Unknown,

@@ -226,9 +226,9 @@ fn secrets_that_a_target_sends_back_never_appear() {
     cluster.client.apply(dir.path(), &resources(target));
     check_probes(&cluster.client);
     cluster.client.wait_json("a delivery that fails", &["status"], |s| {
-        s.to_string().contains("the receiver answered 500")
+        s.to_string().contains("the receiver returned 500")
             || std::fs::read_to_string(dir.path().join("c1.log"))
-                .is_ok_and(|log| log.contains("the receiver answered 500"))
+                .is_ok_and(|log| log.contains("the receiver returned 500"))
     });
     let page = answers_text(http, &format!("/probe?module=m&target={target}&debug=true"))
         .expect("an answer");

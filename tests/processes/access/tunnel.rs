@@ -94,7 +94,7 @@ fn command_passes_the_proxy_of_the_environment() {
     let passed = get("anna:pw");
     assert!(passed.status.success(), "{passed:?}");
     let refused = String::from_utf8(get("anna:hunter2").stderr).expect("text");
-    assert!(refused.contains("it answers 407") && !refused.contains("hunter2"), "{refused}");
+    assert!(refused.contains("it returns 407") && !refused.contains("hunter2"), "{refused}");
 }
 
 #[test]

@@ -145,7 +145,7 @@ fn alert_links_to_a_page_that_says_the_same_and_names_the_change() {
     let said = annotations["description"].as_str().expect("a description");
     assert!(said.contains("Changed: door v2 <b>was</b> deployed (local, "), "{said}");
     let next = annotations["next_step"].as_str().expect("a next step");
-    assert!(next.starts_with("if the change is the cause, go back: `undo-door`\n"), "{next}");
+    assert!(next.starts_with("if the change is the cause, roll back: `undo-door`\n"), "{next}");
 
     let page = link.split_once(&format!(":{}", cluster.ports[1])).expect("our page").1;
     let html = answers_text(cluster.ports[1], page).expect("an answer");

@@ -62,7 +62,7 @@ fn alert_that_reaches_nobody_is_named_until_a_receiver_accepts_it() {
     assert!(refused.out.contains("not accepted") && refused.out.contains("404"), "{refused:?}");
     let status = client.run(&["status"]);
     assert!(status.out.contains("receiver default/team cannot be notified"), "{status:?}");
-    assert_eq!(status.out.matches("answered 404").count(), 1, "{status:?}");
+    assert_eq!(status.out.matches("returned 404").count(), 1, "{status:?}");
 
     let pager = Recorder::start();
     client.apply(dir.path(), &receiver(pager.address));

@@ -100,8 +100,8 @@ fn receiver_test_shows_the_answer_of_the_receiver() {
         assert!(said.out.contains(&format!("{name} accepted the test")), "{said:?}");
     }
     for (name, why) in [
-        ("unknown", "the receiver answered 404 Not Found: page not found"),
-        ("no-auth", "the receiver answered 401 Unauthorized"),
+        ("unknown", "the receiver returned 404 Not Found: page not found"),
+        ("no-auth", "the receiver returned 401 Unauthorized"),
         ("bad-key", "Length of 'routing_key' is incorrect"),
         ("no-secret", "secret \"absent\" cannot be read"),
         ("absent", "receiver absent does not exist in namespace default"),
@@ -155,7 +155,7 @@ fn only_the_beginning_of_an_error_page_is_repeated() {
     let said = cluster.client.run(&["receiver", "test", "internal"]);
 
     let text = format!("{}{}", said.out, said.err);
-    assert!(text.contains("the receiver answered 403 Forbidden: xxx"), "{said:?}");
+    assert!(text.contains("the receiver returned 403 Forbidden: xxx"), "{said:?}");
     assert!(!text.contains("private"), "{said:?}");
 }
 
@@ -250,8 +250,8 @@ fn page_says_what_is_broken_and_what_to_do() {
     assert_eq!(find(&firing, "/workflows/x", title), format!("page: {summary}"));
     let slack = find(&firing, "/services/T0/B0/x", "/text");
     let order =
-        ["FIRING: door is failing", "Since: ", "How bad: ", "Seen from: 1 of 1 probers, in eu"];
-    let order = [order.as_slice(), &["Target: ", "What to do: `probity"]].concat();
+        ["FIRING: door is failing", "Since: ", "Impact: ", "Seen from: 1 of 1 probers, in eu"];
+    let order = [order.as_slice(), &["Target: ", "Next step: `probity"]].concat();
     for text in [&slack, &mails[0].body] {
         let places: Vec<Option<usize>> = order.iter().map(|part| text.find(part)).collect();
         assert!(places.iter().all(Option::is_some) && places.is_sorted(), "{places:?} in {text}");
@@ -263,7 +263,7 @@ fn page_says_what_is_broken_and_what_to_do() {
     let (resolved, mails) = messages(2);
     let slack = find(&resolved, "/services/T0/B0/x", "/text");
     assert!(slack.starts_with("RESOLVED after "), "{slack}");
-    assert!(slack.contains(" s: door was failing: ") && !slack.contains("What to do"), "{slack}");
+    assert!(slack.contains(" s: door was failing: ") && !slack.contains("Next step"), "{slack}");
     assert_eq!(find(&resolved, "/v2/enqueue", "/event_action"), "resolve");
     assert!(find(&resolved, "/v2/alerts", "/note").starts_with("RESOLVED after "));
     let first = mails[0].header("Message-ID");
@@ -300,9 +300,9 @@ fn mail_goes_to_the_recipients_that_the_server_accepts() {
     cluster.client.apply(dir.path(), &receivers.concat());
 
     for (name, code, why) in [
-        ("one", 0, "gone@example.com: the mail server answered 550 5.1.1 no such user"),
-        ("none", 1, "gone@example.com: the mail server answered 550"),
-        ("wrong", 1, "the mail server answered 535 5.7.8 wrong password"),
+        ("one", 0, "gone@example.com: the mail server returned 550 5.1.1 no such user"),
+        ("none", 1, "gone@example.com: the mail server returned 550"),
+        ("wrong", 1, "the mail server returned 535 5.7.8 wrong password"),
         ("no-ca", 1, "the mail server cannot be used: "),
         ("plain", 1, "No compatible authentication mechanism was found"),
     ] {

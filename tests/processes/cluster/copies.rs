@@ -54,7 +54,7 @@ fn second_process_of_a_prober_is_refused_until_the_first_ends() {
 
     let _second = cluster.prober("copy", "name: p");
 
-    cluster.server(0).wait_for_line("refused a second process");
+    cluster.server(0).wait_for_line("rejected a second process");
     first.kill9();
     see_new_probe_fail(&cluster, "two");
 }

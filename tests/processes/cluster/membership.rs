@@ -113,7 +113,7 @@ fn member_without_its_disk_is_refused_until_it_is_replaced() {
     });
     assert!(
         alone.code == 3
-            && alone.err.contains("no answer from")
+            && alone.err.contains("no response from")
             && alone.err.contains(&cluster.address(last)),
         "{alone:?}"
     );

@@ -122,7 +122,7 @@ fn fault_and_its_notification_are_traces() {
         .filter(|(_, span)| span.name == "attempt")
         .map(|(_, span)| span.status.unwrap_or_default().message)
         .collect();
-    assert_eq!(errors[..2], ["the receiver answered 503 Service Unavailable", ""], "{errors:?}");
+    assert_eq!(errors[..2], ["the receiver returned 503 Service Unavailable", ""], "{errors:?}");
     let order = "c1:gameday outage-1/c1:order a fault/p1:start a fault/p1:engine";
     collector.wait_for_paths("gameday outage-1", &[order.to_owned()]);
     assert_trace_explains_the_game_day(&collector);

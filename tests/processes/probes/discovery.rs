@@ -222,7 +222,7 @@ impl System {
         let status = self.client.run(&["status"]);
         assert!(
             status.out.contains(
-                "discovery of default/tills fails, 4 targets are kept: the server answered 500"
+                "discovery of default/tills fails, 4 targets are kept: the server returned 500"
             ),
             "{status:?}"
         );

@@ -42,7 +42,7 @@ fn of_objective(
         return Some("the source has given no data yet".to_owned());
     };
     if let Some(feed) = feed.filter(|feed| feed.partial_time.is_some()) {
-        return Some(format!("the source gave partial answers: {}", feed.partial));
+        return Some(format!("the source returned partial responses: {}", feed.partial));
     }
     if let Some(why) = feed.and_then(|feed| why_miscounted(feed, now_us)) {
         return Some(why);
@@ -50,7 +50,7 @@ fn of_objective(
     let age_us = u64::try_from(now_us - until_us).unwrap_or(0);
     let slice_us = slo::slice_us(spec).unwrap_or(0);
     (age_us > DATA_AGE_MAX_US + slice_us)
-        .then(|| format!("the newest data is {} old", duration(age_us)))
+        .then(|| format!("the latest data is {} old", duration(age_us)))
 }
 
 fn why_miscounted(feed: &Feed, now_us: i64) -> Option<String> {

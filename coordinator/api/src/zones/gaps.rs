@@ -67,7 +67,7 @@ fn cause(condition: Condition) -> Option<String> {
     Some(match condition {
         Condition::Up | Condition::Down | Condition::Unknown => return None,
         Condition::Silent => "its probers are silent".to_owned(),
-        Condition::Sick => "its probers are sick".to_owned(),
+        Condition::Sick => "its probers are unhealthy".to_owned(),
         Condition::NeverWorked(why) => format!("no run has ever worked there ({})", why.label()),
         Condition::CannotRun(why) => format!("its probers cannot make the runs ({})", why.label()),
         Condition::NoProber => {

@@ -46,8 +46,9 @@ pub fn notice(notice: &DrillNoticeRecord) -> (String, String) {
     let (probe, found) = (&notice.probe, notice.found.clone().unwrap_or_default());
     let (mode, alert) = (title(&found, &CheckSpec::default()), &found.alert);
     let text = format!(
-        "A drill showed this failure to a copy of probe {probe}. A real one would fire {alert}.\n\
-         Users are not affected, and this alert resolves by itself."
+        "A drill simulated this failure on a copy of probe {probe}. A real one would fire \
+         {alert}.\n\
+         Users are not affected, and this alert resolves automatically."
     );
     (format!("[drill] {probe}: {mode}; nothing is broken"), text)
 }
@@ -64,7 +65,7 @@ pub fn doubt(doubt: &DrillDoubt) -> String {
         Cause::NoProber => "no prober runs the probe".to_owned(),
         Cause::TooManyProbers => "more than 100 probers run the probe".to_owned(),
         Cause::OldProber => format!("prober {name} cannot run drills: upgrade it"),
-        Cause::ProberLost => format!("prober {name} was silent or sick"),
+        Cause::ProberLost => format!("prober {name} was silent or unhealthy"),
         Cause::BaselineFailed => format!("the copy failed without a fault on {name}{reason}"),
         Cause::OriginalFails => "the real probe did not pass".to_owned(),
         Cause::RunsMissing => format!("runs of prober {name} are missing{reason}"),
@@ -145,9 +146,9 @@ fn gap(
             ("a kept connection needs no lookup", set("spec.http", "reuse: false"))
         }
         DrillGap::Held => {
-            let why = format!("a silence or a maintenance holds {alert} back");
+            let why = format!("a silence or maintenance window suppresses {alert}");
             let list = format!("probity get silences -n {namespace}");
-            return (why, fix("end the maintenance, or the silence in", list));
+            return (why, fix("end the maintenance window, or the silence in", list));
         }
     };
     if alert.is_empty() {
@@ -216,7 +217,7 @@ fn unseen(
             let line = "await expect(page.getByText('TEXT OF A GOOD PAGE')).toBeVisible();";
             ("the journey passes", fix("add to the test", line))
         }
-        (Mode::Slow, _) => ("slow answers count as good", limit_duration(drill, kind)),
+        (Mode::Slow, _) => ("slow responses count as good", limit_duration(drill, kind)),
         (Mode::PartialErrors, _) if spec.retries > 0 => {
             ("a retry hides the errors", set("spec", "retries: 0"))
         }
@@ -236,7 +237,7 @@ fn unseen(
             | Mode::LoginRedirect
             | Mode::WrongAddress,
             _,
-        ) => ("the answer is not checked for it", expect_answer(kind, finding)),
+        ) => ("the response is not checked for it", expect_answer(kind, finding)),
         (Mode::Refused | Mode::PartialErrors | Mode::DnsFailure, _) => {
             (GOOD, expect_answer(kind, finding))
         }

@@ -57,7 +57,7 @@ fn deleted_alert_claims_no_recovery() {
 
     for rule in ["down", "page-1h"] {
         let heading = said(&world, rule).heading;
-        assert!(heading.starts_with("DELETED: ") && heading.ends_with("may go on"), "{heading}");
+        assert!(heading.starts_with("DELETED: ") && heading.ends_with("may continue"), "{heading}");
         assert!(outage(&world, rule).has_unseen_end(), "{rule}");
     }
 }

@@ -73,7 +73,7 @@ async fn await_approval(
     number: u64,
 ) -> Result<(), Status> {
     let namespace = case.namespace;
-    let message = format!("a person must run `probity gameday approve {scenario} -n {namespace}`");
+    let message = format!("a user must run `probity gameday approve {scenario} -n {namespace}`");
     case.progress.enter(Phase::AwaitingApproval, message);
     case.progress.number = Some(number);
     if case.abort.is_some() {

@@ -261,7 +261,7 @@ impl Open {
                 }
             }
         };
-        let late = |_| Err(Status::deadline_exceeded("no answer"));
+        let late = |_| Err(Status::deadline_exceeded("no response"));
         if let Err(status) = timeout(CALLS_TIMEOUT, calls).await.unwrap_or_else(late) {
             note_error(progress, &status);
         }

@@ -53,7 +53,7 @@ pub(super) async fn client(sources: &Sources, ca_pem: &str) -> Result<reqwest::C
 pub(super) async fn body(sources: &Sources, request: RequestBuilder) -> Result<String, String> {
     let response = send(sources, request).await?;
     if !response.status().is_success() {
-        return Err(format!("the server answered {}", response.status()));
+        return Err(format!("the server returned {}", response.status()));
     }
     read_body(response).await
 }
@@ -70,9 +70,9 @@ pub(super) async fn send(sources: &Sources, request: RequestBuilder) -> Result<R
 pub(super) async fn read_body(mut response: Response) -> Result<String, String> {
     let read = read_limited(&mut response, BODY_BYTES_MAX).await;
     let Some(body) = read.map_err(|e| cause(&e))? else {
-        return Err(format!("the answer has more than {} MiB", BODY_BYTES_MAX >> 20));
+        return Err(format!("the response has more than {} MiB", BODY_BYTES_MAX >> 20));
     };
-    probity_input::text::decode(body).map_err(|_| "the answer is not UTF-8".to_owned())
+    probity_input::text::decode(body).map_err(|_| "the response is not UTF-8".to_owned())
 }
 
 #[cfg(test)]

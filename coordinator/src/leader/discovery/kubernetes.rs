@@ -194,7 +194,7 @@ impl Lister<'_> {
     /// Quotes the API server, which names the account and the permission that it lacks.
     async fn explain_refusal(&self, path: &str, response: reqwest::Response) -> ListError {
         let is_forbidden = response.status() == reqwest::StatusCode::FORBIDDEN;
-        let mut message = format!("{path}: the server answered {}", response.status());
+        let mut message = format!("{path}: the server returned {}", response.status());
         let body = read_body(response).await.unwrap_or_default();
         let parse = move || json::parse(body.as_bytes()).map_err(|e| e.to_string());
         let status = self.sources.parse(parse).await.unwrap_or_default();
@@ -210,8 +210,9 @@ impl Lister<'_> {
 
 /// Adds the objects of a page, and returns the token of the next page.
 fn read_page<T>(text: &str, mut all: T, add: Add<T>) -> Result<(T, String), String> {
-    let list = json::parse(text.as_bytes()).map_err(|e| format!("the answer is not JSON: {e}"))?;
-    let items = list["items"].as_array().ok_or("the answer has no list of objects")?;
+    let list =
+        json::parse(text.as_bytes()).map_err(|e| format!("the response is not JSON: {e}"))?;
+    let items = list["items"].as_array().ok_or("the response has no list of objects")?;
     items.iter().try_for_each(|item| add(&mut all, item))?;
     let next = list["metadata"]["continue"].as_str().unwrap_or_default().to_owned();
     Ok((all, next))

@@ -266,7 +266,7 @@ async fn find_targets(
         sources.parse(targets).instrument(info_span!(target: WORK, "read the targets")).await
     };
     let asked = tokio::time::timeout(TIMEOUT, targets).await;
-    asked.unwrap_or_else(|_| Err(format!("no answer within {} s", TIMEOUT.as_secs())))
+    asked.unwrap_or_else(|_| Err(format!("no response within {} s", TIMEOUT.as_secs())))
 }
 
 /// Discovers targets from this host, without a cluster.

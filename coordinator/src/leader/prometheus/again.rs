@@ -44,7 +44,7 @@ pub(crate) async fn read_again(
     let all =
         read(client, &objective, &roster, range, Purpose::History, Hints::default()).await?.counts;
     if let Some(counts) = all.iter().find(|counts| !counts.partial.is_empty()) {
-        return Err(format!("the answer may lack data: {}", counts.partial));
+        return Err(format!("the response may lack data: {}", counts.partial));
     }
     let own = all.into_iter().find(|counts| counts.group == group);
     Ok(own.map_or_else(|| vec![CountPoint::default(); range.steps()], |counts| counts.points))

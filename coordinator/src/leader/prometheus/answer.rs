@@ -141,7 +141,7 @@ pub(super) fn parse(
 }
 
 fn not_prometheus() -> Failure {
-    "the answer is not from the query API of Prometheus; check the URL".to_owned().into()
+    "the response is not from the query API of Prometheus; check the URL".to_owned().into()
 }
 
 /// Returns the result, and why a part of it may be missing.
@@ -193,5 +193,5 @@ fn refusal(status: StatusCode, body: &[u8], quote: &dyn Fn(&str) -> String) -> F
         FailureKind::Unavailable
     };
     let colon = if error.is_empty() { "" } else { ": " };
-    Failure { kind, text: format!("answered {status}{colon}{error}") }
+    Failure { kind, text: format!("returned {status}{colon}{error}") }
 }

@@ -103,7 +103,7 @@ impl Client {
         let Found { series, partial } =
             self.ask_now(namespace, source, query).await.map_err(|f| f.text)?;
         if !partial.is_empty() {
-            return Err(format!("{}: the answer may lack data: {partial}", name_of(source)));
+            return Err(format!("{}: the response may lack data: {partial}", name_of(source)));
         }
         Ok(series.iter().filter_map(|series| Some(series.samples.last()?.value)).collect())
     }

@@ -325,7 +325,7 @@ impl Reader<'_> {
         let is_urgent = self.present_us.is_some() && !self.is_apart();
         let patience = if is_urgent { SEARCH_PATIENCE } else { Duration::MAX };
         let all = tokio::time::timeout(patience, run_all(searches, false)).await;
-        let all = match all.unwrap_or_else(|_| Err("no answer in time".to_owned().into())) {
+        let all = match all.unwrap_or_else(|_| Err("no response in time".to_owned().into())) {
             // No shorter piece makes the search smaller, so it must not stop the reading for good.
             Err(failure) if failure.kind == FailureKind::TooLarge => return Ok(false),
             Err(failure) if is_urgent => {

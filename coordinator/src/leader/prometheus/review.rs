@@ -236,7 +236,7 @@ impl Trials {
             *finding = warning.map(Finding::Warning);
         }
         let late = Finding::SourceFails(format!(
-            "the sources did not answer within {TIME_MAX:?}; queries that were not tried: {}",
+            "the sources did not respond within {TIME_MAX:?}; queries that were not tried: {}",
             places.len() - results.len()
         ));
         let (mut findings, mut said) = (Findings::default(), BTreeSet::new());
@@ -284,7 +284,7 @@ impl Question {
         let found = client.ask_now(&self.namespace, source, &self.as_read(&query, source)).await?;
         if !found.partial.is_empty() {
             return Ok(Some(Finding::SourceFails(format!(
-                "the source gives partial answers now: {}",
+                "the source returns partial responses now: {}",
                 found.partial
             ))));
         }

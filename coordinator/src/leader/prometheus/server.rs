@@ -204,7 +204,7 @@ impl Server {
         self.note_failure(&sent).await;
         let describe = |error: reqwest::Error| {
             if error.is_timeout() {
-                return "no answer in time".to_owned();
+                return "no response in time".to_owned();
             }
             cause(&error.without_url())
         };
@@ -257,7 +257,7 @@ impl Server {
         if let Some(login) = &self.login {
             let token =
                 tokio::time::timeout(TIMEOUT, self.memory.tokens.get(login, &self.hidden)).await;
-            let token = token.map_err(|_| "tokenUrl gave no answer in time")??;
+            let token = token.map_err(|_| "tokenUrl did not respond in time")??;
             post = post.bearer_auth(token);
         }
         for (name, value) in &self.headers {
@@ -274,13 +274,13 @@ impl Server {
 }
 
 fn too_large() -> Failure {
-    let text = format!("the answer is larger than {} MiB", ANSWER_BYTES_MAX >> 20);
+    let text = format!("the response is larger than {} MiB", ANSWER_BYTES_MAX >> 20);
     Failure { kind: FailureKind::TooLarge, text }
 }
 
 pub(super) fn unpack(packed: &[u8]) -> Result<Vec<u8>, Failure> {
     let mut body = Vec::new();
     let mut limited = flate2::read::MultiGzDecoder::new(packed).take(ANSWER_BYTES_MAX as u64 + 1);
-    limited.read_to_end(&mut body).map_err(|error| format!("the answer is not gzip: {error}"))?;
+    limited.read_to_end(&mut body).map_err(|error| format!("the response is not gzip: {error}"))?;
     if body.len() > ANSWER_BYTES_MAX { Err(too_large()) } else { Ok(body) }
 }

@@ -364,7 +364,7 @@ fn alerts_of_one_incident_keep_the_details_of_the_cause() {
 
     assert_eq!(
         message([1, 1]),
-        "FIRING: db is down; also web\nWhat to do: restart\nEscalated: not acknowledged within 15 \
+        "FIRING: db is down; also web\nNext step: restart\nEscalated: not acknowledged within 15 \
          min\n(2 alerts in shop)"
     );
     assert_eq!(

@@ -174,7 +174,7 @@ fn body(delivery: &Delivery, annotations: &BTreeMap<String, String>) -> String {
     join_lines(&[
         own("About: ", ABOUT),
         facts,
-        line("What to do: ", "next_step"),
+        line("Next step: ", "next_step"),
         own("Steps: ", STEPS),
     ])
 }

@@ -59,7 +59,7 @@ pub(super) fn bad_request(why: impl Into<String>) -> Response {
 pub(super) fn refusal(status: &Status) -> Response {
     let code = match (Refusal::of(status), status.code()) {
         (Some(Refusal::Unknown), _) => {
-            let why = "no answer came in time, so the change may have been made: send it again";
+            let why = "no response came in time, so the change may have been made: send it again";
             return error(ErrorCode::Unavailable, why.to_owned());
         }
         (Some(Refusal::NoQuorum | Refusal::NotLeader(None)), _) => ErrorCode::NoQuorum,

@@ -31,7 +31,7 @@ pub(crate) struct ApplyOptions {
     /// Also return the changed lines. Needs `dryRun`.
     #[serde(default)]
     diff: bool,
-    /// Also compare who is told before and after the change. Needs `dryRun`.
+    /// Also compare who is notified before and after the change. Needs `dryRun`.
     #[serde(default)]
     review: bool,
     /// Delete the resources that match `selector` and are not in the body.

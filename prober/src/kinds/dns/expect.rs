@@ -85,7 +85,7 @@ fn check_rcode(found: &str, expect: &DnsExpect) -> Result<(), Failure> {
         }
         return Err(Failure::new(
             Reason::DnsRcodeMismatch,
-            format!("the server answered {found}, expected {}", expect.rcodes.join(" or ")),
+            format!("the server returned {found}, expected {}", expect.rcodes.join(" or ")),
         ));
     }
     let reason = match found {
@@ -95,7 +95,7 @@ fn check_rcode(found: &str, expect: &DnsExpect) -> Result<(), Failure> {
         "REFUSED" => Reason::DnsRefused,
         _ => Reason::DnsRcodeMismatch,
     };
-    Err(Failure::new(reason, format!("the server answered {found}")))
+    Err(Failure::new(reason, format!("the server returned {found}")))
 }
 
 /// Compares record data. Except in TXT records, upper and lower case and a final dot make no

@@ -215,7 +215,7 @@ async fn run(attempt: &mut Attempt<'_>, check: &DomainCheck) -> Result<(), Failu
         attempt.note(Oddity::DomainEndsSoon);
     }
     if known.failures > 0 {
-        attempt.good_message += &format!(", by an earlier answer; {}", known.error);
+        attempt.good_message += &format!(", from an earlier response; {}", known.error);
     }
     Ok(())
 }
@@ -247,7 +247,7 @@ async fn ask_registry(
         return Ok(Registration::Absent);
     }
     let domain = Domain::parse(&answer.body)
-        .ok_or_else(|| unknown(format!("the answer of {url} is not RDAP")))?;
+        .ok_or_else(|| unknown(format!("the response of {url} is not RDAP")))?;
     let Some(link) = domain.registrar_url().filter(|link| !link.eq_ignore_ascii_case(&url)) else {
         return Ok(domain.registration(None, now_s));
     };
@@ -302,7 +302,7 @@ async fn fetch(outer: &Attempt<'_>, url: &str) -> Result<http::Answer, Failure> 
         Ok(Ok(answer)) => return Ok(answer),
         Ok(Err(Failure { http_status: 0, message, .. })) => message,
         Ok(Err(Failure { http_status, .. })) => format!("status {http_status}"),
-        Err(_) => "no answer in time".to_owned(),
+        Err(_) => "no response in time".to_owned(),
     };
     Err(unknown(format!("cannot ask {url}: {why}")))
 }

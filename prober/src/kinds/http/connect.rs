@@ -245,7 +245,7 @@ impl Exchange<'_> {
             return Err(super::error_page::add_start(attempt, check, page, failure).await.into());
         }
         if answer.lacks_announced_body() {
-            let message = "the answer has status 204, but its content-length announces a body";
+            let message = "the response has status 204, but its content-length announces a body";
             return Err(Failure::new(Reason::ProtocolError, message).into());
         }
         let (body, held) = body::read(attempt, check, self.step, &answer.headers, incoming).await?;
@@ -287,7 +287,7 @@ fn blame_proxy(failure: Failure, answer: &Answer) -> Failure {
     let said = text("proxy-status").filter(|s| s.contains("error=")).or(text("x-squid-error"));
     let asks = answer.status == StatusCode::PROXY_AUTHENTICATION_REQUIRED;
     let Some(why) = said.or(asks.then_some("it wants credentials")) else { return failure };
-    let message = format!("the proxy itself answered {}: {why}", answer.status.as_u16());
+    let message = format!("the proxy itself returned {}: {why}", answer.status.as_u16());
     Failure { reason: Reason::ProxyError, message, ..failure }
 }
 

@@ -102,7 +102,7 @@ pub(in super::super) fn failure(error: &hyper::Error) -> Failure {
         if let Some(io) = e.downcast_ref::<h2::Error>().and_then(h2::Error::get_io) {
             // That is how the crate `h2` reports the end of the connection to an open stream.
             if io.kind() == std::io::ErrorKind::BrokenPipe {
-                let message = "the server closed the connection before the end of the answer";
+                let message = "the server closed the connection before the end of the response";
                 return Failure::new(Reason::ConnectionClosed, message);
             }
             return io_failure(io);

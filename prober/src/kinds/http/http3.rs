@@ -74,7 +74,7 @@ impl Sender {
             biased;
             answer = self.send_request(attempt, request) => answer,
             trouble = line.wait_for_trouble() => {
-                let message = "the head of the answer does not end";
+                let message = "the head of the response does not end";
                 Err(Error::Unanswered(trouble.failure(Reason::HeadersTooLarge, message)))
             }
         }
@@ -187,7 +187,7 @@ impl Body {
             biased;
             data = next_chunk(&mut self.from) => data.map_err(|e| failure(&self.connection, &e)),
             trouble = self.line.wait_for_trouble() => Err(trouble.failure(Reason::ProtocolError,
-                "the body of the answer does not continue")),
+                "the body of the response does not continue")),
         };
         let data = data.transpose()?;
         Some(data.and_then(|data| self.count_received(data)))
@@ -259,7 +259,7 @@ fn failure(connection: &quinn::Connection, error: &StreamError) -> Failure {
     match error {
         StreamError::HeaderTooBig { .. } => Failure::new(
             Reason::HeadersTooLarge,
-            format!("the answer's head has more than {HEAD_BYTES_MAX} bytes"),
+            format!("the response's head has more than {HEAD_BYTES_MAX} bytes"),
         ),
         StreamError::RemoteTerminate { code, .. } => {
             Failure::new(Reason::ConnectionReset, format!("the server aborted the request: {code}"))

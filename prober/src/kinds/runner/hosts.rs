@@ -232,7 +232,7 @@ async fn open(run: &Attempt<'_>, mut dial: Dial, mode: DrillMode, tls: &TlsOptio
         Ok(Err(failure)) => Contact::Failed(failure),
         Err(_) => {
             let (reason, phase) = attempt.phases.timeout();
-            Contact::Failed(Failure::new(reason, format!("no answer in {phase}")))
+            Contact::Failed(Failure::new(reason, format!("no response in {phase}")))
         }
     }
 }

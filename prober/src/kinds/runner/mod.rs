@@ -107,7 +107,7 @@ async fn carry_out(
     };
     let _untagged = probity_os::own_traffic::UntaggedRun::begin();
     let mut running = runner.start(&order(attempt, spec, task, info).await?).await?;
-    let confused = || Failure::new(Reason::RunnerError, "the runner's answer is of another kind");
+    let confused = || Failure::new(Reason::RunnerError, "the runner's response is of another kind");
     let Task::Journey(check) = task else {
         let Report::Command(report) = running.finish().await? else { return Err(confused()) };
         return Ok(command::result(spec, report, &attempt.hidden));

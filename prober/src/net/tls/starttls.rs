@@ -70,9 +70,9 @@ pub(crate) async fn negotiate(
             stream.write_all(POSTGRES_SSL_REQUEST).await.map_err(|e| io_error(&e))?;
             match stream.read_u8().await.map_err(|e| io_error(&e))? {
                 b'S' => Ok(()),
-                b'N' => Err(refused("the server answered N: it does not support TLS")),
+                b'N' => Err(refused("the server returned N: it does not support TLS")),
                 other => {
-                    Err(protocol_error(&format!("the server answered {:?}", char::from(other))))
+                    Err(protocol_error(&format!("the server returned {:?}", char::from(other))))
                 }
             }
         }
@@ -127,7 +127,7 @@ async fn numbered_reply(
         return Err(protocol_error("the server sent more data after its reply"));
     }
     if !last.starts_with(code) {
-        return Err(refused(&format!("the server answered {last:?}, expected {code}")));
+        return Err(refused(&format!("the server returned {last:?}, expected {code}")));
     }
     Ok(reply)
 }
@@ -142,7 +142,7 @@ async fn check_reply(
     if is_accepted(&reply) {
         Ok(())
     } else {
-        Err(refused(&format!("the server answered {:?}", reply.lines().last().unwrap_or_default())))
+        Err(refused(&format!("the server returned {:?}", reply.lines().last().unwrap_or_default())))
     }
 }
 
@@ -193,13 +193,15 @@ async fn negotiate_ldap(stream: &mut TcpStream) -> Result<(), Failure> {
             return match code().as_deref() {
                 Some([0]) => Ok(()),
                 Some(code) => {
-                    Err(refused(&format!("the server answered with LDAP result code {code:?}")))
+                    Err(refused(&format!("the server returned LDAP result code {code:?}")))
                 }
-                None => Err(protocol_error("the server's answer is not an LDAP extended response")),
+                None => {
+                    Err(protocol_error("the server's response is not an LDAP extended response"))
+                }
             };
         }
         if n == 0 || bytes.len() > REPLY_BYTES_MAX {
-            return Err(protocol_error("the server's answer is not an LDAP message"));
+            return Err(protocol_error("the server's response is not an LDAP message"));
         }
     }
 }

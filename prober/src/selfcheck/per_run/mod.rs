@@ -39,9 +39,9 @@ enum Loss {
     Route,
     #[error("this host has no link on {0}")]
     Link(String),
-    #[error("this host's gateway {0} does not answer")]
+    #[error("this host's gateway {0} does not respond")]
     Gateway(IpAddr),
-    #[error("this host's name servers do not answer")]
+    #[error("this host's name servers do not respond")]
     Resolver,
 }
 

@@ -144,5 +144,5 @@ async fn proxies_reach_the_target_and_their_failures_are_separate() {
     )
     .await;
     assert_reason(&result, Reason::ProxyError);
-    assert_eq!(result.message, "no answer within 200ms in proxy");
+    assert_eq!(result.message, "no response within 200ms in proxy");
 }

@@ -29,7 +29,7 @@ pub(crate) enum OpenError {
     Proxy(io::Error),
     #[error(transparent)]
     NoWebServer(#[from] io::Error),
-    #[error("the web server answers {0}: {advice}", advice = advice_for(*.0))]
+    #[error("the web server returns {0}: {advice}", advice = advice_for(*.0))]
     Refused(StatusCode),
 }
 

@@ -70,7 +70,7 @@ async fn send_connect(
         StatusCode::FORBIDDEN => "; allow that there, or list the host in NO_PROXY",
         _ => "",
     };
-    Err(format!("it answers {status} to CONNECT {server}{advice}").into())
+    Err(format!("it returns {status} to CONNECT {server}{advice}").into())
 }
 
 #[cfg(test)]

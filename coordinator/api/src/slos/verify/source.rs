@@ -61,7 +61,7 @@ pub(super) async fn compare(
         let time = from_us.max(end_us - length_us)..end_us;
         let points =
             timeout_at(deadline, sources.read_again(objective.clone(), time.clone())).await;
-        match points.unwrap_or_else(|_| Err("the source has not answered in time".to_owned())) {
+        match points.unwrap_or_else(|_| Err("the source did not respond in time".to_owned())) {
             Ok(points) => read = [points, read].concat(),
             Err(error) => {
                 found.not_compared.push(format!("{} h: {error}", (end_us - from_us) / HOUR_US));
@@ -75,7 +75,7 @@ pub(super) async fn compare(
         found.not_compared.push("the part of the past that is still being read".to_owned());
     }
     let newest = duration(feed.read_until_us.abs_diff(until_us));
-    found.not_compared.push(format!("the newest {newest}, which late samples can still change"));
+    found.not_compared.push(format!("the last {newest}, which late samples can still change"));
     found
 }
 

@@ -44,7 +44,7 @@ pub(super) fn describe(
         if !rollback.is_empty() && advised.is_none() {
             match change.at_us <= start_us + ANNOUNCED_LATE_US {
                 true => advised = Some(rollback.into_owned()),
-                false => line += &format!("; to go back: `{rollback}`"),
+                false => line += &format!("; to roll back: `{rollback}`"),
             }
         }
         facts.push(FactKind::Changed.with(line));

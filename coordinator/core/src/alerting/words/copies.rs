@@ -7,7 +7,7 @@ pub fn prober_copy(copy: &ProberCopy) -> String {
     let ProberCopy { prober, working, refused } = copy;
     format!(
         "two processes run as prober {prober}: the one at {working} works, and the one at \
-         {refused} is refused; stop one, or give it its own name, certificate and data directory"
+         {refused} is rejected; stop one, or give it its own name, certificate and data directory"
     )
 }
 

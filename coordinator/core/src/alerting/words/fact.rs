@@ -39,7 +39,7 @@ impl FactKind {
             FactKind::Finding => "Finding",
             FactKind::Since => "Since",
             FactKind::Now => "Now",
-            FactKind::HowBad => "How bad",
+            FactKind::HowBad => "Impact",
             FactKind::SeenFrom => "Seen from",
             FactKind::Target => "Target",
             FactKind::Why => "Why",

@@ -296,8 +296,8 @@ fn say_status(
         Status::Failing if seems_over(episode) => {
             let last = clock::moment(state, zone, outage.last_bad_us);
             let detail =
-                format!("the newest runs are good, after a problem of {length} until {last}");
-            (format!("{subject} seems to have recovered"), detail, "further runs must confirm it")
+                format!("the latest runs are good, after a problem of {length} until {last}");
+            (format!("{subject} seems to have recovered"), detail, "more runs must confirm it")
         }
         Status::Ended if episode.is_budget_recovering() => {
             (words.rollback, words.next_step) = (None, String::new());
@@ -369,7 +369,7 @@ fn say_resolved(words: &mut Words, episode: &EpisodeRecord, outage: Option<Outag
         } else if matches!(fired, Some(Problem::NoData(_))) {
             format!("the warning about the data of {} has ended", problem::subject(episode))
         } else {
-            format!("the problem of {} is over", problem::subject(episode))
+            format!("the alert for {} has resolved", problem::subject(episode))
         };
         words.summary = format!("{} after {lasted}; {was}", words.headline);
         words.heading = format!("RESOLVED: {}", words.summary);
@@ -417,7 +417,7 @@ fn say_unrepaired(words: &mut Words, episode: &EpisodeRecord) -> Option<String> 
         Ending::Recovered => return None,
         Ending::Deleted => {
             words.headline = format!("the alert of {subject} was deleted while it fired");
-            words.summary = format!("{}, so the problem may go on", words.headline);
+            words.summary = format!("{}, so the problem may continue", words.headline);
             "DELETED"
         }
         Ending::ZoneRemoved => {
@@ -426,8 +426,7 @@ fn say_unrepaired(words: &mut Words, episode: &EpisodeRecord) -> Option<String> 
             "ENDED"
         }
         Ending::Replaced if regional::is_ticket(episode) => {
-            words.summary =
-                format!("a later alert about {subject} has taken the place of this ticket");
+            words.summary = format!("a later alert about {subject} replaces this ticket");
             "REPLACED"
         }
         Ending::Replaced => {
@@ -456,7 +455,7 @@ fn annotations(words: &Words, mut own: BTreeMap<String, String>) -> BTreeMap<Str
     let next_step = match &words.rollback {
         None => words.next_step.clone(),
         Some(rollback) => format!(
-            "if the change is the cause, go back: `{rollback}`\nOtherwise {}",
+            "if the change is the cause, roll back: `{rollback}`\nOtherwise {}",
             words.next_step
         ),
     };

@@ -164,7 +164,7 @@ pub(super) fn describe(
 
 fn past_outage(subject: &str, outage: &PastOutage, now: i64, zone: LocalTime<'_>) -> String {
     format!(
-        "{subject} was down for {} from {}, and has recovered; Probity could not tell in time",
+        "{subject} was down for {} from {}, and has recovered; Probity could not notify in time",
         duration(outage.until_us.abs_diff(outage.from_us)),
         zone.moment(outage.from_us, now)
     )
@@ -385,7 +385,7 @@ fn blind(namespace: &str, Blind { checks, examples, .. }: &Blind) -> Parts {
     let mut parts = Parts {
         extent: format!("{checks} {noun}{} {lack}", if *checks == 1 { "" } else { "s" }),
         outlook: "an outage there would not alert".to_owned(),
-        next_step: "`probity get probers` shows which probers are silent or sick".to_owned(),
+        next_step: "`probity get probers` shows which probers are silent or unhealthy".to_owned(),
         ..Parts::of_state("Probity", "blind")
     };
     let mut causes: Vec<String> = examples.iter().map(blind_cause).collect();
@@ -464,7 +464,7 @@ fn member_silent(member: &str, state: Option<&State>) -> Parts {
         let all = state.members.len();
         let answering = all.saturating_sub(state.meta().silent_members.len());
         format!(
-            "{answering} of {all} coordinators answer, and alerts need a majority of the voters"
+            "{answering} of {all} coordinators respond, and alerts need a majority of the voters"
         )
     };
     Parts {

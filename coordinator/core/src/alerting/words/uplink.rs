@@ -93,6 +93,6 @@ fn line(failing: usize, others: usize, verb: &str) -> Option<Fact> {
     }
     let which = if others == 0 { "all" } else { "most" };
     let text =
-        format!("{which} targets stopped answering at once, so it may {verb} Probity's uplink");
+        format!("{which} targets stopped responding together, so it may {verb} Probity's uplink");
     Some(FactKind::Meanwhile.with(text))
 }

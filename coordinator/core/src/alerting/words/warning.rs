@@ -29,7 +29,7 @@ pub fn problem(member: &str, warning: &MemberWarning, zone: LocalTime<'_>) -> St
             format!("member {member} cannot call a heartbeat URL: {detail}")
         }
         WarningKind::FilesRefused => {
-            format!("`up` has refused its files, so the stored resources run: {detail}")
+            format!("reload failed; the previous configuration is still active: {detail}")
         }
         WarningKind::ClocksDiffer => {
             format!("the clock of member {member} differs from the others: {detail}")

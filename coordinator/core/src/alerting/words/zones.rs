@@ -48,8 +48,8 @@ pub(super) fn not_counted(notice: &UncountedZone) -> String {
     let lead = if notice.checks > notice.examples.len() as u64 { ", such as" } else { ":" };
     if notice.is_doubted {
         return format!(
-            "zone {} may have an outage of {}{lead} {examples}; Probity has lost data, and cannot \
-             tell what has worked there before",
+            "zone {} may have an outage of {}{lead} {examples}; Probity has lost data, and does \
+             not know which checks have worked there before",
             name(&notice.zone),
             checks(notice.checks)
         );

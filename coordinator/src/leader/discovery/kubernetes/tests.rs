@@ -147,11 +147,11 @@ async fn ingress_has_a_target_for_each_host_and_path() {
 async fn refusal_of_the_server_is_reported() {
     assert_eq!(
         ask_for("service", &["shop"], "wrong").await.0,
-        Err("api/v1/namespaces/shop/services: the server answered 401 Unauthorized".to_owned())
+        Err("api/v1/namespaces/shop/services: the server returned 401 Unauthorized".to_owned())
     );
     assert_eq!(
         ask_for("service", &["other"], "t0ken").await.0,
-        Err("api/v1/namespaces/other/services: the server answered 403 Forbidden".to_owned())
+        Err("api/v1/namespaces/other/services: the server returned 403 Forbidden".to_owned())
     );
 }
 

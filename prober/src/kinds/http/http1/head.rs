@@ -67,9 +67,9 @@ impl HeadParser {
             return Ok(None);
         }
         let what = if self.head.is_none() && input.bytes.is_empty() {
-            "without an answer"
+            "without a response"
         } else {
-            "in the head of its answer"
+            "in the head of its response"
         };
         // Scripts print a status line, and omit the empty line after it.
         if let Some(head) = self.finish(input).filter(|_| input.bytes.is_empty()) {
@@ -92,7 +92,7 @@ impl HeadParser {
         Err(Failure::new(
             Reason::HeadersTooLarge,
             format!(
-                "the answer's head has more than {HEAD_BYTES_MAX} bytes or {HEADERS_MAX} headers"
+                "the response's head has more than {HEAD_BYTES_MAX} bytes or {HEADERS_MAX} headers"
             ),
         ))
     }
@@ -189,6 +189,9 @@ fn status_line(line: &[u8], input: &mut Input) -> Result<Response<()>, Failure> 
 fn invalid_status_line(line: &[u8]) -> Failure {
     Failure::new(
         Reason::ProtocolError,
-        format!("the answer begins with {}, want a status line like HTTP/1.1 200 OK", quote(line)),
+        format!(
+            "the response begins with {}, want a status line like HTTP/1.1 200 OK",
+            quote(line)
+        ),
     )
 }
