@@ -49,7 +49,7 @@ kind: SLO
 metadata: {name: shop-availability}
 spec:
   service: shop
-  description: The shop answers, and answers what it should
+  description: The shop is available and returns the expected content
   indicator:
     metadata: {name: shop-good}
     spec:

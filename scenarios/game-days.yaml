@@ -46,7 +46,7 @@ apiVersion: probity/v1
 kind: Scenario
 metadata: {name: hanging-service, namespace: web-service}
 spec:
-  # The service accepts connections and never answers. This is the worst case for clients without a time-out.
+  # The service accepts connections and never responds. This is the worst case for clients without a time-out.
   maxDuration: 30m
   targets: {proxy: {max: 1}}
   steadyState: [{probe: web, verdict: up}]

@@ -47,7 +47,7 @@ apiVersion: probity/v1
 kind: Scenario
 metadata: {name: dependency-slow, namespace: hosts}
 spec:
-  # Do we notice a database that answers later than its clients wait?
+  # Do we notice a database that responds after its clients time out?
   parameters:
     length: {type: duration, default: 1m, max: 10m}
     delay: {type: duration, default: 2s, max: 5s}
@@ -137,7 +137,7 @@ apiVersion: probity/v1
 kind: Scenario
 metadata: {name: processor-starved, namespace: hosts}
 spec:
-  # Does the shop still answer when another program takes most of its processors?
+  # Does the shop still respond when another program takes most of its processors?
   parameters:
     length: {type: duration, default: 1m, max: 10m}
     load: {type: percent, default: 80%}

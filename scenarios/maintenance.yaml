@@ -7,5 +7,5 @@ spec:
   selector: {matchLabels: {team: web}}
   schedule: {cron: 0 2 * * SUN, timeZone: Europe/Berlin, duration: 1h}
   notifications: suppress      # sent at the end if the alert still fires
-  budget: exclude              # users were told
+  budget: exclude              # users were notified
   reason: The servers install updates and restart

@@ -32,7 +32,7 @@ kind: SLO
 metadata: {name: web-availability, annotations: {probity/namespace: web-service}}
 spec:
   service: web
-  description: The health page answers with success
+  description: The health page returns a successful status
   indicator:
     metadata: {name: web-good}
     spec:
@@ -49,7 +49,7 @@ kind: SLO
 metadata: {name: web-latency, annotations: {probity/namespace: web-service}}
 spec:
   service: web
-  description: The health page answers within 800 ms
+  description: The health page responds within 800 ms
   indicator:
     metadata: {name: web-fast}
     spec:

@@ -94,9 +94,9 @@ pub(crate) struct Global {
 pub(crate) enum Command {
     /// Monitor targets or files from this machine, with alerts and the web page
     Up(Box<UpArgs>),
-    /// Look at targets, and write a probe for each; needs no server
+    /// Inspect targets, and write a probe for each; needs no server
     Add(Box<AddArgs>),
-    /// Print the command with which a host in another place joins as a prober
+    /// Print the command that adds another host as a prober
     Invite(InviteArgs),
     /// Join a server with the command that `invite` or `cluster grow` has printed
     Join(JoinArgs),
@@ -161,7 +161,7 @@ pub(crate) enum Command {
     /// Create, list and revoke access tokens
     #[command(subcommand)]
     Token(TokenCommand),
-    /// Show how each check stands in each zone, trouble first
+    /// Show the status of each check in each zone, problems first
     Zones(ZonesArgs),
     /// Show the bad runs and the latency of a probe over time
     History(HistoryArgs),
@@ -220,7 +220,7 @@ pub(crate) enum Command {
     Injector(InjectorArgs),
     /// Run a runner: a service that runs commands and browser journeys for a prober
     Runner(RunnerArgs),
-    /// Hold back alerts during planned work
+    /// Suppress alerts during planned work
     #[command(subcommand)]
     Maintenance(MaintenanceCommand),
     /// End all faults now, and block new ones until the halt is lifted
@@ -254,7 +254,7 @@ pub(crate) enum Command {
     Context(ContextCommand),
     /// Run in place of Prometheus' blackbox_exporter: same blackbox.yml, paths, metrics and flags
     Blackbox(BlackboxArgs),
-    /// Run fault proxies that disturb connections. They offer Toxiproxy's API, so Toxiproxy's
+    /// Run proxies that inject connection faults. They offer Toxiproxy's API, so Toxiproxy's
     /// clients can control them
     Proxy(ProxyArgs),
     /// Convert another tool's configuration into resources
@@ -333,8 +333,7 @@ pub(crate) struct AnnotateArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ReceiverCommand {
-    /// Send a test notification, and show the answer; exits with 1 if the receiver does not accept
-    /// it
+    /// Send a test notification, and show the response; exits with 1 if delivery fails
     #[command(after_help = "Example:\n  probity receiver test oncall -n shop")]
     Test {
         /// Name of the receiver

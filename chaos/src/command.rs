@@ -111,7 +111,7 @@ pub(crate) async fn undo(words: &[String], output: Output) -> Result<String, Str
     let mut command = Started::spawn(words, output)?;
     match timeout(Duration::from_micros(UNDO_TIMEOUT_US), command.wait()).await {
         Ok(Ok(how)) => Ok(format!("the undo {how}")),
-        Ok(Err(how)) => Err(format!("the undo {how}, so the fault may still be in force")),
+        Ok(Err(how)) => Err(format!("the undo {how}, so the fault may still be active")),
         Err(_) => {
             command.stop().await;
             let limit = format_duration(UNDO_TIMEOUT_US);
@@ -142,6 +142,6 @@ async fn log_output(program: String, mut stream: impl AsyncRead + Unpin) {
         tracing::info!(program, line = ?String::from_utf8_lossy(&line), "a command wrote a line");
     }
     if let Ok(bytes @ 1..) = tokio::io::copy(&mut stream, &mut tokio::io::sink()).await {
-        tracing::info!(program, bytes, "dropped further output of a command");
+        tracing::info!(program, bytes, "dropped additional output of a command");
     }
 }

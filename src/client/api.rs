@@ -213,8 +213,8 @@ impl Api {
             }
             code if broke || code == Code::Unavailable && !answered => {
                 format!(
-                    "no coordinator answers at {} ({}); is it running? (--server or PROBITY_SERVER \
-                     sets the address{tls})",
+                    "no coordinator responds at {} ({}); is it running? (--server or \
+                     PROBITY_SERVER sets the address{tls})",
                     self.servers,
                     cause(status)
                 )
@@ -241,7 +241,7 @@ pub(crate) fn item_path(kind: Kind, namespace: &str, name: &str) -> String {
 pub(crate) fn parse<T: DeserializeOwned>(value: &Value) -> Result<T, Fail> {
     T::deserialize(value).map_err(|e| {
         Fail::no(format!(
-            "cannot read the coordinator's answer: {} (`probity version` may differ from the \
+            "cannot read the coordinator's response: {} (`probity version` may differ from the \
              cluster's)",
             printable(&e.to_string())
         ))
@@ -313,7 +313,7 @@ fn staleness(AsOf { member, age_seconds, index, .. }: &AsOf) -> String {
 
 fn json(reply: ReadReply) -> Result<Value, Fail> {
     serde_json::from_str(&reply.json)
-        .map_err(|e| Fail::no(format!("the coordinator's answer is not valid JSON: {e}")))
+        .map_err(|e| Fail::no(format!("the coordinator's response is not valid JSON: {e}")))
 }
 
 /// The stream of results from a watch: first the current result, then a new one after each change.
@@ -391,7 +391,7 @@ mod tests {
         let fail = api("http").fail(&Status::from_error(Box::new(reset)));
         assert!(
             fail.code == exit::UNREACHABLE
-                && fail.message.starts_with("no coordinator answers at c1:7601 (connection reset"),
+                && fail.message.starts_with("no coordinator responds at c1:7601 (connection reset"),
             "{}: {}",
             fail.code,
             fail.message

@@ -102,7 +102,7 @@ async fn renew(
     let addresses: Vec<String> = std::iter::once(reached.to_owned()).chain(others).collect();
     match tokio::time::timeout(RENEWAL_TIMEOUT, enrol::renew(&addresses, files)).await {
         Ok(renewed) => renewed.map(Some).map_err(|e| probity_rpc::client::describe(&e)),
-        Err(_) => Err(format!("no answer within {} s", RENEWAL_TIMEOUT.as_secs())),
+        Err(_) => Err(format!("no response within {} s", RENEWAL_TIMEOUT.as_secs())),
     }
 }
 

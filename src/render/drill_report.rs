@@ -71,8 +71,8 @@ pub(crate) fn of_one(object: &Object<Drill>) -> Vec<Line> {
     let (name, drill) = (&object.metadata.name, &object.status);
     let target = drill.target.as_ref().map(|key| format!(" (target {key})")).unwrap_or_default();
     let mut lines = vec![Line::from(format!(
-        "{} ways to fail, shown only to copies of {name}{target}. Users, verdicts and budgets are \
-         not touched.",
+        "{} failure modes, simulated on copies of {name}{target}. Users, verdicts and budgets are \
+         not affected.",
         shown(drill).count()
     ))];
     let is_journey = drill.modes.iter().any(|mode| mode.host.is_some());
@@ -147,7 +147,7 @@ fn total(drills: &[Object<Drill>]) -> String {
         open => format!(", {gaps} would not, {open} unknown"),
     };
     let is_partial = drills.iter().any(|drill| drill.status.has_partial_gap());
-    let goal = if is_partial { "reach each receiver in time" } else { "wake somebody" };
+    let goal = if is_partial { "reach each receiver in time" } else { "page" };
     format!("{paged} of {all} would {goal}{rest}.{choice}")
 }
 
@@ -179,7 +179,7 @@ fn fixes<'a>(
         lines.push(Line::from(line.clone()).indented());
     }
     if !others.is_empty() {
-        lines.push(format!("Further changes that close fewer gaps: {}.", others.len()).into());
+        lines.push(format!("Additional fixes that close fewer gaps: {}.", others.len()).into());
     }
     lines
 }
@@ -196,7 +196,7 @@ fn notes(drills: &[Object<Drill>]) -> Vec<Line> {
         (any(|drill| drill.outdated), "The probe, its rules or the routes have changed since."),
         (
             any(|drill| drill.target.is_some()),
-            "One target stands for all: its own alerts count, and SLOs as if all targets failed.",
+            "One target represents all: its own alerts count, and SLOs as if all targets failed.",
         ),
     ];
     let notes = notes.into_iter().filter(|(applies, _)| *applies).map(|(_, note)| note.to_owned());

@@ -42,7 +42,9 @@ pub(crate) fn lines(review: &ChangeReview) -> Vec<Line> {
 }
 
 pub(crate) fn markdown(reply: &ApplyReply, review: Option<&ChangeReview>) -> String {
-    let Some(review) = review else { return "The server makes no reviews: upgrade it.\n".into() };
+    let Some(review) = review else {
+        return "The server does not support reviews: upgrade it.\n".into();
+    };
     let mut text = format!("**{}** {}\n\n", verdict(review), inline(&review.summary));
     if !review.rows.is_empty() {
         text += "| Probe | If it | Today | After this change |\n|---|---|---|---|\n";

@@ -50,7 +50,7 @@ fn proxy_behind_a_firewall_is_refused_until_the_advice_is_followed() {
         sh("nft add rule inet wall out ip daddr 127.0.0.1 accept");
         let request = || assert_eq!(curl("10.1.0.2:8080"), "503");
         let effect = site.during("http.abort --to 10.1.0.2:8080", request);
-        assert_eq!(effect, "seen: 1 of 1 requests disturbed");
+        assert_eq!(effect, "seen: 1 of 1 requests affected");
     });
 }
 
@@ -208,7 +208,7 @@ fn http_fault_disturbs_a_share_of_the_requests_to_a_service() {
         let mut failures = 0;
         let fault = "http.abort --percent 30% --to 10.96.0.1:80";
         let effect = site.during(fault, || failures = count_failures("10.96.0.1"));
-        assert_eq!(effect, format!("seen: {failures} of 200 requests disturbed"));
+        assert_eq!(effect, format!("seen: {failures} of 200 requests affected"));
     });
 }
 

@@ -68,7 +68,7 @@ fn requests_are_disturbed_by_method_and_path() {
                 assert_eq!(head.contains("retry-after: 60"), adds_header, "{head}");
                 assert_eq!(ask(&mut stream, "POST /api/x").1, "POST /api/x");
                 assert_eq!(ask(&mut stream, "GET /other").1, "GET /other");
-                undo(fault, "seen: 1 of 3 requests disturbed");
+                undo(fault, "seen: 1 of 3 requests affected");
                 let end = stream.read(&mut [0]).expect("the client notices the end of the proxy");
                 assert_eq!(end, 0);
             }
@@ -129,7 +129,7 @@ fn tls_servers_have_a_bad_certificate_or_do_not_answer() {
             let fault = RunningFault::start(records.path(), &run);
             let error = tls_error(server, &authority);
             assert!(error.contains(expected), "{run}: {error}");
-            undo(fault, "seen: 1 of 1 requests disturbed");
+            undo(fault, "seen: 1 of 1 requests affected");
             assert_eq!(tls_error(server, &authority), normal);
         }
     });

@@ -26,7 +26,7 @@ fn all_problems_are_shown_at_once() {
         assert_eq!(
             refused.err.lines().collect::<Vec<_>>(),
             [
-                "error: network.loss is refused, and nothing was changed",
+                "error: network.loss was rejected, and nothing was changed",
                 "  --watch: invalid address \"db:x\": expected HOST:PORT, or HOST for pings",
                 "  --for: the duration must be more than 0s and at most 1h",
                 "  --interface: this host has no interface \"eth7\"; it has lo",

@@ -328,7 +328,7 @@ impl fmt::Display for Observation {
                 write!(f, "0 requests matched{skipped}")
             }
             Observation::Requests { matched, disturbed, skipped, .. } => {
-                write!(f, "{disturbed} of {matched} requests disturbed{whose}{skipped}")
+                write!(f, "{disturbed} of {matched} requests affected{whose}{skipped}")
             }
             Observation::Processes { number: 1, deed } => write!(f, "1 process {}", deed.word()),
             Observation::Processes { number, deed } => {

@@ -68,7 +68,7 @@ fn of_expectation(spec: &ScenarioSpec, expected: &Expectation, explores: bool) -
             flaw("survives needs verdict: any", "or write {step: NAME, verdict: up}")
         }
         Expect::Verdict(_) | Expect::Alert(_) | Expect::Move(_) if explores => flaw(
-            "cannot be judged beside verdict: any, which ends faults early",
+            "cannot be evaluated together with verdict: any, which ends faults early",
             "use survives, abortIf, or another scenario",
         ),
         Expect::Verdict(_) | Expect::Alert(_) | Expect::Budget(_) | Expect::Move(_) => None,

@@ -69,7 +69,7 @@ pub(crate) const KINDS: &[FaultKind] = &[
             ("jitter", ParamKind::Duration, Some("0s")),
         ],
         undo: UndoClass::Automatic,
-        text: "delays answers through the proxy by delay plus or minus jitter, counted from the \
+        text: "delays responses through the proxy by delay plus or minus jitter, counted from the \
             arrival of each chunk",
         build: |params| {
             Ok(Fault::Latency {
@@ -83,8 +83,8 @@ pub(crate) const KINDS: &[FaultKind] = &[
         name: "proxy.cut",
         params: &[PROXY],
         undo: UndoClass::Automatic,
-        text: "closes connections through the proxy; new connections are accepted and closed at \
-            once",
+        text: "closes connections through the proxy; new connections are accepted and closed \
+               immediately",
         build: |params| Ok(Fault::Cut { proxy: params.text("proxy") }),
     },
     FaultKind {
@@ -92,7 +92,7 @@ pub(crate) const KINDS: &[FaultKind] = &[
         params: &[PROXY],
         undo: UndoClass::Automatic,
         text: "resets connections through the proxy (RST); new connections are accepted and reset \
-            at once",
+            immediately",
         build: |params| Ok(Fault::Reset { proxy: params.text("proxy") }),
     },
     FaultKind {
@@ -106,7 +106,7 @@ pub(crate) const KINDS: &[FaultKind] = &[
         name: "proxy.bandwidth",
         params: &[PROXY, ("rate", ParamKind::Rate, None)],
         undo: PROXY_UNDO,
-        text: "limits answers through the proxy to this many bytes per second",
+        text: "limits responses through the proxy to this many bytes per second",
         build: |params| {
             Ok(Fault::Bandwidth { proxy: params.text("proxy"), rate: params.bytes("rate")? })
         },
@@ -119,7 +119,7 @@ pub(crate) const KINDS: &[FaultKind] = &[
             ("percent", ParamKind::Percent, Some("100%")),
         ],
         undo: PROXY_UNDO,
-        text: "drops packets in one direction through the proxy; TCP data is only held back \
+        text: "drops packets in one direction through the proxy; TCP data is only buffered \
             until the fault ends, so percent is only for UDP",
         build: |params| {
             Ok(Fault::Loss {

@@ -51,7 +51,7 @@ impl ProxyFault {
             Protocol::Udp => "datagram",
         };
         let plural = if disturbed == 1 { "" } else { "s" };
-        Some((effect, format!("{disturbed} {unit}{plural} disturbed")))
+        Some((effect, format!("{disturbed} {unit}{plural} affected")))
     }
 
     /// Removes the toxics, and verifies that traffic passes.

@@ -88,7 +88,7 @@ async fn reset_breaks_connections_until_it_is_undone() {
     let undone = events.recv().await.expect("an event");
     assert_eq!(
         (undone.state, undone.detail.as_str()),
-        (FaultState::Undone, "a fresh connection passes; 2 connections disturbed (test)")
+        (FaultState::Undone, "a fresh connection passes; 2 connections affected (test)")
     );
     assert_eq!(exchange(address).await.expect("passes"), b"hello");
     engine.shutdown().await;

@@ -23,13 +23,13 @@ pub enum Error {
     #[error("the name has no record of the requested type")]
     NoRecords,
     /// A server answered SERVFAIL.
-    #[error("the DNS server answered SERVFAIL")]
+    #[error("the DNS server returned SERVFAIL")]
     ServerFailure,
     /// A server answered REFUSED.
-    #[error("the DNS server answered REFUSED")]
+    #[error("the DNS server returned REFUSED")]
     Refused,
     /// No server answered.
-    #[error("no DNS server answered in time")]
+    #[error("no DNS server responded in time")]
     Timeout,
     /// A socket or a file of this host failed.
     #[error("cannot ask the DNS server: {0}")]
@@ -50,7 +50,7 @@ impl Error {
             ResponseCode::NXDomain => Error::NoSuchName,
             ResponseCode::ServFail => Error::ServerFailure,
             ResponseCode::Refused => Error::Refused,
-            other => Error::Other(format!("the DNS server answered with an error: {other}")),
+            other => Error::Other(format!("the DNS server returned an error: {other}")),
         }
     }
 

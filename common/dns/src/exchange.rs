@@ -136,5 +136,5 @@ pub(crate) fn read_reply(bytes: &[u8], id: u16, question: &Query) -> Reply {
 }
 
 fn malformed() -> Error {
-    Error::Other("the DNS server sent an invalid answer".to_owned())
+    Error::Other("the DNS server sent an invalid response".to_owned())
 }

@@ -96,8 +96,8 @@ fields! {
     struct NoDataFields {
         /// Any word that your routes use, such as critical.
         severity: String = severity().or(TICKET),
-        /// Alerts if more than this share of the probers reports nothing. 100 switches the alert
-        /// off.
+        /// Alerts if more than this percentage of the probers reports nothing. 100 switches the
+        /// alert off.
         missing_percent: u32 = int(1..=100).or("50"),
         /// How long the data must be missing.
         r#for: u64 = duration().or("5m"),

@@ -137,7 +137,7 @@ fields! {
         /// The name, of a-z, 0-9 and -.
         name: String = name().required(),
         shared: SharedFields = inline(as_written::<SharedFields>),
-        /// Labels, by which commands and maintenances select resources.
+        /// Labels, by which commands and maintenance windows select resources.
         labels: Texts = text_map(),
         /// Annotations, such as runbook_url.
         annotations: Texts = text_map(),
@@ -164,8 +164,8 @@ fields! {
         /// The name, of a-z, 0-9 and -. Capitals become lower case, and _ and spaces become -.
         name: String = openslo_name().required(),
         shared: SharedFields = inline(as_written::<SharedFields>),
-        /// Labels, by which commands and maintenances select resources. The items of a list are
-        /// joined with commas to one value.
+        /// Labels, by which commands and maintenance windows select resources. The items of a list
+        /// are joined with commas to one value.
         labels: Texts = labels::labels(),
         /// Annotations, such as probity/namespace. In an SLO, probity/group-by has the labels whose
         /// values each get a budget and alerts.

@@ -20,10 +20,10 @@ fields! {
         selector: MaintenanceSpec = object(selector).required(),
         /// Either a single window ({start, end}), or recurring ones ({cron, timeZone, duration}).
         schedule: MaintenanceSpec = object(schedule).required(),
-        /// suppress holds back notifications until the window ends, then sends them if the alert
+        /// suppress mutes notifications until the window ends, then sends them if the alert
         /// still fires.
         notifications: bool = words(&[("suppress", true), ("deliver", false)]).or("suppress"),
-        /// suppress also holds back the alerts of the namespace's probes that depend on a selected
+        /// suppress also mutes the alerts of the namespace's probes that depend on a selected
         /// one, while that one is down.
         dependents: bool = words(&[("deliver", false), ("suppress", true)]).or("deliver"),
         /// With exclude, bad runs do not spend the error budget, but alert rules still see them.
@@ -48,7 +48,8 @@ fn maintenance(f: MaintenanceFields, mistakes: &mut Mistakes) -> MaintenanceSpec
         f.here.mistake(mistakes, "notifications", "this maintenance changes nothing", hint);
     }
     if f.dependents && (f.probing || !f.notifications) {
-        let problem = "dependents are covered only while a selected probe is down and held back";
+        let problem =
+            "dependents are suppressed only while a selected probe is down and suppressed";
         let hint = "expected probing: continue and notifications: suppress, or the dependents in \
                     the selector";
         f.here.mistake(mistakes, "dependents", problem, hint);
@@ -89,7 +90,7 @@ fields! {
         /// Names of probes and SLOs. '*' selects all of them in the namespace.
         names: Vec<String> = list_of(0..=50, "names", parsed(name_or_all, "web")),
         /// Keys of targets. Only these targets of the probes are selected. The alerts of SLOs are
-        /// not held back, so pause the targets too.
+        /// not suppressed, so pause the targets too.
         targets: Vec<String> = list_of(0..=50, "targets", text_like("store-17")),
     }
     rules [Rule::any_of(&["matchLabels", "names"], "selects nothing").counting(Counts::Filled).hint(

@@ -36,7 +36,7 @@ impl Problem {
             }
             // The parser keeps only the first warnings.
             let more = counts.remove(&key(warning))? - 1;
-            Some(format!("warning: {warning}; the same at {more} or more other places"))
+            Some(format!("warning: {warning}; the same at {more} or more other locations"))
         };
         warnings.into_iter().filter_map(line).collect()
     }

@@ -311,7 +311,7 @@ fields! {
         auth: Option<ReceiverAuth> = auth(),
         /// Short for auth.bearer.
         token: String = secret(),
-        /// Further headers. A value can be {secretRef: NAME}, or contain $(secrets.NAME).
+        /// Additional headers. A value can be {secretRef: NAME}, or contain $(secrets.NAME).
         headers: Vec<Header> = webhook_headers::headers(),
         /// Signs each request as in Standard Webhooks.
         hmac: String = secret(),

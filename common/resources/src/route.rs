@@ -24,9 +24,10 @@ fields! {
         group_by: Vec<String> = list_of(1..=GROUP_LABELS_MAX, "labels", parsed(label, "team")),
         /// How long the first alert of a message waits for others.
         group_wait: u64 = duration_in("0s", "1h").or("30s"),
-        /// Time between reminders, until a person acknowledges. Without it, there are none.
+        /// Time between reminders, until a user acknowledges the incident. Without it, there are
+        /// none.
         repeat_every: Option<u64> = duration_in("1s", "30d"),
-        /// Further receivers for an incident that is not acknowledged in time.
+        /// Additional receivers for an incident that is not acknowledged in time.
         escalate: Vec<StepFields> = list_of(0..=ESCALATIONS_MAX, "steps", object(as_written)),
         /// When the route is open. At other times its alerts wait, except for an urgent alert that
         /// no other receiver takes.

@@ -45,8 +45,8 @@ fields! {
         /// Conditions that must hold before the first step. All but those about a budget must hold
         /// again after the last.
         steady_state: Vec<Condition> = list_of(0..=LIST_MAX, "conditions", object(steady)),
-        /// Commands that run from before the first fault until the last one is judged. The end of
-        /// one stops nothing else.
+        /// Commands that run from before the first fault until the last one is evaluated. The end
+        /// of one stops nothing else.
         load: Vec<ScenarioStep> = scenario_steps::load(),
         /// Steps that run in order.
         steps: Vec<ScenarioStep> =
@@ -115,7 +115,7 @@ fields! {
         /// Name of a probe. Chooses the hosts or pods whose target of this probe is up when the
         /// step begins. With no match, or more than max, the step injects nothing.
         where_up: String = name(),
-        /// The share of the selected hosts or pods that get the faults.
+        /// The percentage of the selected hosts or pods that get the faults.
         percent: u32 = int(1..=100).or("100"),
         /// The maximum number of hosts or pods that get the faults.
         max: u32 = int(1..=10_000),
@@ -217,7 +217,7 @@ fields! {
         above: String = decimal(),
         /// The result of the query is below this number.
         below: String = decimal(),
-        /// The name of the DataSource that answers the query.
+        /// The name of the DataSource that runs the query.
         source: String = name().or("prometheus"),
     }
     rules [
@@ -324,9 +324,9 @@ fields! {
         /// The probe must be up again within this time of the undo.
         recovers_within: u64 = duration(),
         /// Instead of verdict: the probe may be down for this long in a step, and must be back
-        /// while the fault is in force. After this time, its pages are real.
+        /// while the fault is active. After this time, its pages are real.
         outage_at_most: u64 = duration_in("100ms", "1d"),
-        /// With verdict: up or outageAtMost: the highest share of bad runs during a fault.
+        /// With verdict: up or outageAtMost: the maximum error rate during a fault.
         max_errors: Option<u32> = percent(),
         /// Name of an SLO.
         slo: String = text(),

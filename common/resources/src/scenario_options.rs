@@ -77,7 +77,7 @@ pub(super) fn check(spec: &ScenarioSpec, here: &Here, mistakes: &mut Mistakes) {
     let has_check = spec.steps.iter().any(|step| step.check_timeout_us > 0);
     if spec.expect.is_empty() && !has_check && !only_watches {
         let (path, place) = here.at().locate("steps");
-        let message = "no expectation judges these steps, so an outage does not fail them";
+        let message = "no expectation verifies these steps, so an outage does not fail them";
         let hint = "add expect: [{probe: NAME, verdict: up, maxErrors: 1%}]";
         mistakes.warn(&path, place, message, hint);
     }

@@ -135,7 +135,7 @@ fields! {
 fields! {
     struct StepFields {
         step: ScenarioStep = inline(fault),
-        /// A question. The game day waits until a person runs `probity gameday continue`.
+        /// A question. The game day waits until a user runs `probity gameday continue`.
         gate: String = parsed(question, "Is the queue draining?"),
         /// Steps that run side by side. The next step follows the last of them.
         parallel: Vec<ScenarioStep> =
@@ -145,7 +145,7 @@ fields! {
         check: Vec<String> = list_of(1..=WORDS_MAX, "words", text_like("./count-rows")),
         /// A check that takes longer is stopped, and is unknown.
         timeout: u64 = duration_in("1s", "1d").or("1m"),
-        /// How often the step runs. Each turn is judged by itself.
+        /// How often the step runs. Each repetition is evaluated separately.
         repeat: u32 = int(1..=PARTS_MAX as u32),
     }
     rules [

@@ -70,7 +70,12 @@ fn fields_of_scenarios() {
     check(
         "Scenario",
         &[
-            (&expect("@"), "{probe: a, outageAtMost: 5s}", "", "no expectation judges these steps"),
+            (
+                &expect("@"),
+                "{probe: a, outageAtMost: 5s}",
+                "",
+                "no expectation verifies these steps",
+            ),
             (
                 &expect("{probe: a, verdict: @, within: 5s, recoversWithin: 9s}"),
                 "down",

@@ -88,7 +88,7 @@ impl Connections {
     pub(crate) fn add(self: &Arc<Self>, address: IpAddr) -> Option<Place> {
         let added = self.table().add(host_of(address), Instant::now());
         let Some((id, close, for_another)) = added else {
-            self.refuse("refusing connections: too many arrive at once");
+            self.refuse("rejecting connections: too many arrive at the same time");
             return None;
         };
         if for_another {
@@ -177,7 +177,7 @@ impl Usage {
         let known = self.connections.table().make_known(self.id, owner);
         if !known {
             self.connections
-                .refuse("refusing a client with a valid credential: too many known connections");
+                .refuse("rejecting a client with a valid credential: too many known connections");
         }
         known
     }

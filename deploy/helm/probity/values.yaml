@@ -45,7 +45,7 @@ join:
 coordinator:
   # 1, 3 or 5. An upgrade cannot change it.
   replicas: 3
-  # From Kubernetes 1.30, a ValidatingAdmissionPolicy refuses that change also without Helm.
+  # From Kubernetes 1.30, a ValidatingAdmissionPolicy rejects that change also without Helm.
   admissionPolicy: true
   # For the Service that all coordinators share.
   serviceAnnotations: {}
@@ -53,9 +53,9 @@ coordinator:
     size: 10Gi
     # Empty: the cluster's default class.
     className: ""
-  # Further names and addresses by which clients reach the coordinators, such as that of an Ingress.
+  # Additional names and addresses of the coordinators, such as that of an Ingress.
   hosts: []
-  # Further keys of coordinator.yaml, such as externalUrl or openid.
+  # Additional keys of coordinator.yaml, such as externalUrl or openid.
   config: {}
   # Secrets of the release's namespace for receivers and discovery, by the name in secretRef:
   #   pagerduty: {secret: paging, key: ROUTING_KEY, namespaces: [shop], hosts: ["*.pagerduty.com"]}
@@ -74,7 +74,7 @@ coordinator:
 prober:
   # With four, one bad node is outvoted, also in exactly two zones, each of which can page.
   replicas: 4
-  # Further keys of prober.yaml. This value, secrets, env and volumes also apply to the injector's probers.
+  # Additional keys of prober.yaml. This value, secrets, env and volumes also apply to the injector's probers.
   config: {}
   # Secrets for probes, like coordinator.secrets.
   secrets: {}
@@ -132,7 +132,7 @@ injector:
   allow: [network.*, process.pause]
   # The socket of the container runtime on the nodes.
   runtimeSocket: /run/containerd/containerd.sock
-  # Further keys of injector.yaml, such as protectedPeers.
+  # Additional keys of injector.yaml, such as protectedPeers.
   config: {}
   resources:
     requests: {cpu: 10m, memory: 32Mi}

@@ -64,16 +64,16 @@ pub(crate) struct CaInitArgs {
     /// Name of a prober; repeatable
     #[arg(long, value_name = "NAME")]
     pub(crate) prober: Vec<String>,
-    /// Name of a person with the role admin, who may do everything; repeatable
+    /// Name of a user with the role admin, who may do everything; repeatable
     #[arg(long, value_name = "NAME")]
     pub(crate) admin: Vec<String>,
-    /// Name of a person with the role operator, who may change resources; repeatable
+    /// Name of a user with the role operator, who may change resources; repeatable
     #[arg(long, value_name = "NAME")]
     pub(crate) operator: Vec<String>,
-    /// Name of a person with the role chaos, who may run game days; repeatable
+    /// Name of a user with the role chaos, who may run game days; repeatable
     #[arg(long, value_name = "NAME")]
     pub(crate) chaos: Vec<String>,
-    /// Name and roles of a person or program; repeatable. For example, anna=operator:shop,viewer
+    /// Name and roles of a user or program; repeatable. For example, anna=operator:shop,viewer
     /// makes anna an operator in the namespace shop, and a viewer everywhere
     #[arg(long, value_name = "NAME=ROLES")]
     pub(crate) client: Vec<String>,
@@ -81,7 +81,7 @@ pub(crate) struct CaInitArgs {
     /// any]
     #[arg(long, value_name = "DOMAIN")]
     pub(crate) domain: Vec<String>,
-    /// Name of a person with the role viewer, who may only read; repeatable
+    /// Name of a user with the role viewer, who may only read; repeatable
     #[arg(long, value_name = "NAME")]
     pub(crate) viewer: Vec<String>,
     /// Validity of the certificates in days
@@ -99,12 +99,12 @@ pub(crate) struct CaTokenArgs {
     /// addresses, as in c4=c4.example.com,10.0.0.4
     #[arg(long, value_name = "NAME=HOSTS", group = "who")]
     pub(crate) coordinator: Option<String>,
-    /// Create a token for a person or program. For example, anna=operator:shop,viewer makes anna an
+    /// Create a token for a user or program. For example, anna=operator:shop,viewer makes anna an
     /// operator in the namespace shop, and a viewer everywhere. The roles are viewer, operator,
     /// chaos, annotator and admin
     #[arg(long, value_name = "NAME=ROLES", group = "who")]
     pub(crate) client: Option<String>,
-    /// Create a token with all rights of its roles, as in anna=operator. A person logs in to the
+    /// Create a token with all rights of its roles, as in anna=operator. A user logs in to the
     /// web pages with it, and a program sends it with each request
     #[arg(long, value_name = "NAME=ROLES", group = "who", conflicts_with = "lifetime")]
     pub(crate) login: Option<String>,
@@ -133,7 +133,7 @@ pub(crate) struct CaIssueArgs {
     /// Name of a coordinator with its DNS names and IP addresses, as in c4=c4.example.com,10.0.0.4
     #[arg(long, value_name = "NAME=HOSTS", group = "who")]
     pub(crate) coordinator: Option<String>,
-    /// Name and roles of a person or program, as in anna=operator:shop,viewer
+    /// Name and roles of a user or program, as in anna=operator:shop,viewer
     #[arg(long, value_name = "NAME=ROLES", group = "who")]
     pub(crate) client: Option<String>,
     /// Directory for the new files

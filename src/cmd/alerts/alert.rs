@@ -105,7 +105,7 @@ fn lines(name: &str, alert: &AlertReach) -> Vec<Line> {
         ],
     };
     if !alert.held_by.is_empty() {
-        lines.push(format!("  held back now by {}", held_by(&alert.held_by)).into());
+        lines.push(format!("  currently suppressed by {}", held_by(&alert.held_by)).into());
     }
     lines.push(format!("  labels: {}", pairs(&alert.labels)).into());
     lines.push(format!("  routes: {}", if routes.is_empty() { "none" } else { &routes }).into());

@@ -34,7 +34,7 @@ pub(crate) enum AlertCommand {
         #[arg(long, conflicts_with = "reason")]
         undo: bool,
     },
-    /// Hold back the notifications of some alerts for a while
+    /// Suppress the notifications of some alerts for a while
     ///
     /// Receivers that already know of an alert still get its "resolved" notification. When the
     /// silence ends, receivers are notified of the problems that still exist
@@ -46,7 +46,7 @@ pub(crate) enum AlertCommand {
             unsilence s-3                        ends one"
     )]
     Silence(SilenceArgs),
-    /// List the silences that are in force
+    /// List active silences
     Silences,
     /// End silences early
     #[command(after_help = "Example:\n  probity alert unsilence s-3")]

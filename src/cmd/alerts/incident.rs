@@ -144,7 +144,7 @@ pub(crate) async fn describe(
         }
     }
     if !status.held_by.is_empty() {
-        facts.push(format!("held back by {}", held_by(&status.held_by)));
+        facts.push(format!("suppressed by {}", held_by(&status.held_by)));
     }
     let mut lines = vec![Line::from(format!("incident {number}: {}", status.headline))];
     lines.extend(facts.into_iter().map(|fact| Line::from(fact).indented()));

@@ -150,7 +150,7 @@ fn free_name(maintenances: &[Object<Status>], selector: &str) -> Result<String, 
     let numbered = (2..=SAME_NAME_MAX).map(|number| format!("{base}-{number}"));
     let name = std::iter::once(base.to_owned()).chain(numbered).find(|name| !is_taken(name));
     name.filter(|name| Name::parse(name).is_ok()).ok_or_else(|| {
-        Fail::no(format!("no free name for a maintenance of {selector}: delete old ones"))
+        Fail::no(format!("no free name for a maintenance window of {selector}: delete old ones"))
     })
 }
 
@@ -174,9 +174,9 @@ fn only_running(maintenances: &[Object<Status>], namespace: &str) -> Result<Stri
     running.sort_by_key(|m| rank(&m.status));
     let names: Vec<String> = running.iter().map(|m| m.metadata.name.clone()).collect();
     match names.as_slice() {
-        [] => Err(Fail::no(format!("no maintenance is running in namespace {namespace}"))),
+        [] => Err(Fail::no(format!("no maintenance window is active in namespace {namespace}"))),
         [name] => Ok(name.clone()),
-        _ => Err(Fail::misuse(format!("name a running maintenance: {}", names.join(", ")))),
+        _ => Err(Fail::misuse(format!("name an active maintenance window: {}", names.join(", ")))),
     }
 }
 
@@ -188,7 +188,10 @@ async fn show_list(api: &mut Api, format: Format) -> Outcome {
     }
     print_answer(format, &value, |List { items, .. }: &List<Status>| {
         if items.is_empty() {
-            return vec![Line::from(format!("no maintenance in namespace {}", api.namespace))];
+            return vec![Line::from(format!(
+                "no maintenance window in namespace {}",
+                api.namespace
+            ))];
         }
         Table::of(MAINTENANCES.columns, items).lines()
     })?;

@@ -4,7 +4,7 @@ use clap::{Args, Subcommand};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum MaintenanceCommand {
-    /// Start a maintenance now: notifications are held back until it ends
+    /// Start a maintenance window now: notifications are suppressed until it ends
     #[command(
         after_help = "Examples:\n  probity maintenance start web --for 20m --reason CHG-1\n  \
             probity maintenance start team=payments --for 2h --exclude-budget\n  probity \
@@ -18,7 +18,7 @@ pub(crate) enum MaintenanceCommand {
         /// Name of the maintenance [default: the running one]
         name: Option<String>,
     },
-    /// List maintenances: running ones first, then upcoming ones
+    /// List maintenance windows: active ones first, then upcoming ones
     List,
 }
 
@@ -36,7 +36,7 @@ pub(crate) struct MaintenanceStartArgs {
     /// Do not charge bad runs to the error budget
     #[arg(long)]
     pub(crate) exclude_budget: bool,
-    /// Also hold back the alerts of probes that depend on these, while these are down
+    /// Also suppress the alerts of probes that depend on these, while these are down
     #[arg(long, conflicts_with = "pause_probing")]
     pub(crate) dependents: bool,
     /// Do not run the selected probes

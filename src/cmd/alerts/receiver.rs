@@ -30,20 +30,19 @@ pub(crate) async fn test(api: &mut Api, name: String, format: Format) -> Outcome
         if let Some(answer) = unconfirmed {
             return vec![
                 format!("warning: the test notification to {name} is unconfirmed: {answer}"),
-                "the service usually answers otherwise: check there that it arrived".to_owned(),
+                "unexpected response for this service: check that the notification arrived"
+                    .to_owned(),
             ];
         }
         let mut lines = match reply.accepted {
             true => vec![format!(
-                "{name} accepted the test notification after {took} (status {})",
+                "delivered the test notification to {name} in {took} (status {})",
                 reply.status
             )],
-            false => vec![format!("{name} did not accept the test notification, after {took}")],
+            false => vec![format!("the test notification to {name} failed after {took}")],
         };
         if reply.accepted && reply.status == 202 {
-            lines.push(
-                "it processes the notification later: check there that it arrived".to_owned(),
-            );
+            lines.push("the service has queued the notification: check that it arrived".to_owned());
         }
         if !reply.error.is_empty() {
             let whose =

@@ -64,7 +64,7 @@ pub(crate) fn lines(Object { metadata, status, .. }: &Object<Silence>, incident:
         number => format!("the alerts of incident {number}"),
     };
     vec![
-        format!("silence {id}: {which} notify nobody for {}", remaining(status.until)).into(),
+        format!("silence {id}: {which} are muted for {}", remaining(status.until)).into(),
         format!("`probity delete silence {id} -n {}` ends it", metadata.namespace).into(),
     ]
 }

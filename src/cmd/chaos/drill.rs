@@ -49,7 +49,7 @@ pub(crate) async fn run(api: &mut Api, args: DrillArgs, format: Format) -> Outco
         [only] => only.clone(),
         all => format!("{} probes", all.len()),
     };
-    let question = format!("page the real receivers of {subject}, once for each way to fail?");
+    let question = format!("page the real receivers of {subject}, once for each failure mode?");
     if args.deliver == "marked" && !args.yes && !gameday::confirm(&question)? {
         return Err(Fail::no("not run"));
     }

@@ -15,8 +15,8 @@ pub(crate) enum FaultCommand {
             --percent 10% --to 10.0.0.0/8 --for 5m\n  sudo probity fault run network.partition \
             --to db.example.com --for 1m\n  sudo probity fault run process.pause \
             --process nginx --for 20s\n\n`probity fault doctor` lists all kinds of faults. \
-            Exit codes: 0 the fault had an effect and is undone, 1 no effect or not undone, 2 \
-            refused."
+            Exit codes: 0 the fault had an effect and is undone, 1 no effect or not undone, \
+            2 rejected."
     )]
     Run(Box<FaultRunArgs>),
     /// Show what `run` would do, without touching the host
@@ -102,7 +102,7 @@ pub(crate) struct FaultRunArgs {
     /// How long the fault lasts, at most 1h
     #[arg(long = "for", value_name = "DURATION")]
     pub(crate) length: String,
-    /// Refuse faults that are harder to undo than this class. From safest to riskiest: automatic
+    /// Reject faults that are harder to undo than this class. From safest to riskiest: automatic
     /// (ends even if Probity is killed), supervised (the injector undoes it), permanent (cannot be
     /// undone)
     #[arg(long, default_value = "supervised", value_name = "CLASS",
@@ -128,7 +128,7 @@ pub(crate) struct FaultRunArgs {
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Parameters of the fault")]
 pub(crate) struct Parameters {
-    /// Disturb traffic with these peers, separated by commas: HOST, HOST:PORT, CIDR or CIDR:PORT.
+    /// Affect traffic with these peers, separated by commas: HOST, HOST:PORT, CIDR or CIDR:PORT.
     /// For dns.* faults, only the answers of these name servers
     #[arg(long, value_name = "PEERS")]
     to: Option<String>,
@@ -207,7 +207,7 @@ pub(crate) struct Parameters {
     /// Name of a systemd unit, such as nginx.service
     #[arg(long)]
     unit: Option<String>,
-    /// Refuse the fault if --process matches more than this many processes [default: 1]
+    /// Reject the fault if --process matches more than this many processes [default: 1]
     #[arg(long, value_name = "NUMBER")]
     max: Option<String>,
     /// Signal of the fault process.kill: KILL or TERM [default: KILL]

@@ -71,7 +71,7 @@ pub(crate) fn confirm(question: &str) -> Result<bool, Fail> {
     std::io::stdin()
         .lock()
         .read_line(&mut answer)
-        .map_err(|e| Fail::misuse(format!("cannot read the answer: {e}")))?;
+        .map_err(|e| Fail::misuse(format!("cannot read the response: {e}")))?;
     Ok(matches!(answer.trim(), "y" | "Y" | "yes"))
 }
 
@@ -133,7 +133,7 @@ pub(crate) async fn observe(api: &mut Api, args: ObserveArgs, output: Output) ->
     if args.max_errors.is_some() {
         let dry = StartGameDayRequest { dry_run: true, ..request.clone() };
         if !api.call(async |mut c| c.start_game_day(dry.clone()).await).await?.limits_errors {
-            return Err(Fail::no("the cluster does not know --max-errors: upgrade it first"));
+            return Err(Fail::no("the cluster does not support --max-errors: upgrade it first"));
         }
     }
     let (interrupts, own_interrupts) = (Interrupts::listen()?, Interrupts::with_hangup()?);

@@ -211,7 +211,7 @@ impl Growth {
     ) -> Result<DescribeHostReply, Fail> {
         let mut client = self.client(address);
         let reply = client.read(async |mut c| c.describe_host(question.clone()).await).await;
-        reply.map_err(|status| Fail::no(format!("{address} does not answer ({})", cause(&status))))
+        reply.map_err(|status| Fail::no(format!("{address} does not respond ({})", cause(&status))))
     }
 
     /// Asks a host until it has no `obstacle`, and prints each one once.

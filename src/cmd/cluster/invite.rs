@@ -88,7 +88,7 @@ pub(crate) async fn run(
         vec![
             format!("Run this on {hosts} within {}:", times::duration(valid_us)),
             format!("  {}", created.command()),
-            format!("To take it back: probity ca revoke {id} --with-probers"),
+            format!("To revoke it: probity ca revoke {id} --with-probers"),
         ]
     });
     if has_labels {

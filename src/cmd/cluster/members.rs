@@ -164,7 +164,7 @@ async fn add(
     if is_learner && format != Format::Json {
         print_out!("{} is a learner; it becomes a voter when it has caught up", member.name);
     }
-    let moved = format!("answers at {}", member.address);
+    let moved = format!("is reachable at {}", member.address);
     wait_until_member_works(api, &member, format).await?;
     // The leader already counts the new member as a voter, but a quorum may not know this yet. The
     // leader answers a repeated join request only when a quorum does. From then on, an election
@@ -240,7 +240,7 @@ async fn announce_stop(api: &mut Api, stop: AnnounceStop, format: Format) -> Out
         print_out!("no stop is announced: missing coordinators and probers page again");
     } else {
         let length = probity_proto::times::duration(for_us);
-        print_out!("for {length}, missing coordinators and probers page nobody");
+        print_out!("for {length}, missing coordinators and probers do not page");
         print_out!("a heartbeat stops with the cluster: pause its alarm at the other service");
     }
     Ok(ExitCode::SUCCESS)
@@ -398,7 +398,7 @@ fn restore(path: &Path, config_path: &Path, config: &CoordinatorConfig, format: 
     );
     print_out!("  probity coordinator --config {}", config_path.display());
     print_out!(
-        "  probity cluster join ADDRESS      for each further member, with an empty data directory"
+        "  probity cluster join ADDRESS      for each other member, with an empty data directory"
     );
     print_out!(
         "  probity halt lift                 the cluster starts halted: no fault can start before \

@@ -42,7 +42,7 @@ pub(crate) enum ClusterCommand {
     #[command(
         after_help = "Examples:\n  probity cluster replace c2 c2.example.com:7601     c2 lost its \
             disk, and now runs with an empty one\n  probity cluster replace c2 \
-            c4.example.com:7601     c2 is gone, and c4 takes its place\n  probity cluster \
+            c4.example.com:7601     c2 is gone, and c4 replaces it\n  probity cluster \
             replace c2 10.0.0.7:7601           c2 has moved there with its data"
     )]
     Replace {
@@ -69,7 +69,7 @@ pub(crate) enum ClusterCommand {
         /// Name (or id) of the member
         member: Option<String>,
     },
-    /// Announce a stop of the whole cluster, so that missing coordinators and probers page nobody
+    /// Announce a stop of the whole cluster, so that missing coordinators and probers do not page
     #[command(after_help = "Examples:\n  probity cluster announce-stop --for 30m --reason \
             upgrade\n  probity cluster announce-stop --end")]
     AnnounceStop {
@@ -96,7 +96,7 @@ pub(crate) enum ClusterCommand {
     Backup {
         /// File to write; it must not exist yet. With --keep, a directory
         file: PathBuf,
-        /// Write a new file into the directory, and then remove all but the newest COUNT of them
+        /// Write a new file into the directory, and then remove all but the latest COUNT of them
         #[arg(long, value_name = "COUNT")]
         keep: Option<NonZeroUsize>,
         /// Leave out the history files, which hold the charts and the uptime
@@ -124,7 +124,7 @@ pub(crate) enum ClusterCommand {
         insecure: bool,
     },
     /// Show members, their roles and how far each is behind; exits with 1 if one lags or does not
-    /// answer
+    /// respond
     Status,
 }
 
@@ -144,7 +144,7 @@ pub(crate) struct ClusterCreateArgs {
     /// of each coordinator]
     #[arg(long, value_name = "URL", value_parser = crate::cmd::up::args::web_url)]
     pub(crate) external_url: Option<probity_rpc::config::WebUrl>,
-    /// Zone of the new probers, if their hosts stand in one place [default: a zone for each host]
+    /// Zone of the new probers, if their hosts share a location [default: a zone for each host]
     #[arg(long, value_name = "NAME")]
     #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
     pub(crate) zone: Option<String>,
@@ -160,7 +160,7 @@ pub(crate) struct ClusterGrowArgs {
     /// 7601]
     #[arg(required = true, value_name = "[NAME=]HOST[:PORT]")]
     pub(crate) hosts: Vec<String>,
-    /// Zone of the new probers, if their hosts stand in one place [default: a zone for each host]
+    /// Zone of the new probers, if their hosts share a location [default: a zone for each host]
     #[arg(long, value_name = "NAME")]
     pub(crate) zone: Option<String>,
     /// Directory with ca.crt and ca.key [default: the one above --tls-dir]

@@ -74,7 +74,9 @@ fn summary(status: &Status) -> Vec<Line> {
         lines.push(format!("HALT      {reason} (by {actor}, {})", ago(halt.at)).into());
     }
     for held in &status.held_alerts {
-        lines.push(format!("held back {} by {}", held.alert, held_by(&held.held_by)).into());
+        lines.push(
+            format!("alert     {} is suppressed by {}", held.alert, held_by(&held.held_by)).into(),
+        );
     }
     for muted in &status.muted {
         let of = muted.of.as_ref().map_or("all alerts".to_owned(), |of| format!("alerts of {of}"));
@@ -114,7 +116,7 @@ fn traces_line(export: &SpanExport) -> String {
 /// The alert counts. Acknowledged and held-back alerts also count as firing.
 fn alerts_line(alerts: &AlertCounts) -> String {
     let AlertCounts { firing, acknowledged, held, pending, cooling_down } = *alerts;
-    let of_firing: Vec<String> = [(acknowledged, "acknowledged"), (held, "held back")]
+    let of_firing: Vec<String> = [(acknowledged, "acknowledged"), (held, "suppressed")]
         .into_iter()
         .filter(|(count, _)| *count > 0)
         .map(|(count, word)| format!("{count} {word}"))
@@ -129,7 +131,7 @@ fn alerts_line(alerts: &AlertCounts) -> String {
 fn checks_line(CheckCounts { up, down, unknown, paused, blind, .. }: &CheckCounts) -> String {
     let blind = match blind {
         0 => String::new(),
-        count => format!(" ({count} blind)"),
+        count => format!(" ({count} with no data)"),
     };
     let paused = match paused {
         0 => String::new(),

@@ -41,7 +41,7 @@ pub(crate) async fn top(api: &mut Api, mut words: Vec<String>, format: Format) -
         let result = match tokio::time::timeout(SILENCE_MAX, &mut reading).await {
             Ok(result) => result,
             Err(_) => {
-                screen.show_stale("no leader answers");
+                screen.show_stale("no leader responds");
                 reading.await
             }
         };

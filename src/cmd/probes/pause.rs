@@ -60,7 +60,7 @@ pub(crate) async fn pause(api: &mut Api, args: PauseArgs, format: Format) -> Out
         || {
             vec![
                 format!("{name} is paused until {} UTC ({})", date_time(end), remaining(end)),
-                "until then, it does not run and its alerts notify nobody".to_owned(),
+                "until then, it does not run and its alerts are muted".to_owned(),
                 format!("to resume it earlier: `probity resume {probe}`"),
             ]
         },

@@ -114,13 +114,13 @@ pub(crate) struct CheckArgs {
     /// Text to send to tcp, udp and ws targets; \r and \n are line ends
     #[arg(long, value_name = "TEXT")]
     send: Option<String>,
-    /// Regular expression that a tcp, udp or ws target's answer must match
+    /// Regular expression that a tcp, udp or ws target's response must match
     #[arg(long, value_parser = probity_resources::regex, value_name = "REGEX")]
     expect: Option<String>,
     /// Expect that the target cannot be reached, for example to test a firewall
     #[arg(long)]
     invert: bool,
-    /// Further attempts in one run; the run is bad only if all attempts fail
+    /// Additional attempts in one run; the run is bad only if all attempts fail
     #[arg(
         long,
         default_value_t = 0,

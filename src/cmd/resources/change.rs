@@ -99,7 +99,7 @@ async fn read_request(api: &mut Api, args: &ChangeArgs) -> Result<ApplyRequest, 
             return Err(Fail::no("--strict needs a value for each parameter; nothing was changed"));
         }
         if warn_of_other_namespaces(api, &parsed) && args.strict {
-            return Err(Fail::no("--strict refuses another namespace; nothing was changed"));
+            return Err(Fail::no("--strict rejects another namespace; nothing was changed"));
         }
     }
     let empty = ApplyRequest { default_namespace: api.namespace.clone(), ..Default::default() };
@@ -108,7 +108,7 @@ async fn read_request(api: &mut Api, args: &ChangeArgs) -> Result<ApplyRequest, 
         let accept = vec!["nothing".to_owned()];
         let trial = ApplyRequest { dry_run: true, review: true, accept, ..empty.clone() };
         let Some(review) = review_of(&send(api, &trial).await?) else {
-            return Err(Fail::no("the server knows neither --set nor --strict: upgrade it"));
+            return Err(Fail::no("the server supports neither --set nor --strict: upgrade it"));
         };
         if review.passed && is_beyond_probes {
             print_err!(
@@ -121,7 +121,7 @@ async fn read_request(api: &mut Api, args: &ChangeArgs) -> Result<ApplyRequest, 
             }
         }
         if review.passed && !args.accept.is_empty() {
-            return Err(Fail::no("the server does not know --accept: upgrade it"));
+            return Err(Fail::no("the server does not support --accept: upgrade it"));
         }
     }
     Ok(ApplyRequest {

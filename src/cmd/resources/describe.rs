@@ -209,7 +209,7 @@ fn job_runs(job: &Voter) -> Vec<String> {
     if job.recent.is_empty() {
         return Vec::new();
     }
-    let mut lines = vec![String::new(), format!("newest outcomes: {}", outcomes(job))];
+    let mut lines = vec![String::new(), format!("latest outcomes: {}", outcomes(job))];
     for run in &job.details {
         let mut line = format!("  {} ago: {}", time_since(run.at), run.reason);
         if run.duration_seconds > 0.0 {
@@ -329,7 +329,7 @@ fn finding(finding: &Finding) -> String {
             format!("path broken: no prober in zone {zones} reaches it ({probers}), others do")
         }
         FindingKind::ProberSick => {
-            format!("prober sick: {probers} does not count: {}", optional(&finding.reason))
+            format!("prober unhealthy: {probers} does not count: {}", optional(&finding.reason))
         }
         FindingKind::Other(what) => format!("{what}: {probers}"),
     }

@@ -50,7 +50,7 @@ pub(super) async fn watch(
 /// Restarts the watch as soon as a leader answers. Meanwhile, the screen marks its table as stale.
 async fn watch_again(api: &mut Api, path: &str, screen: &mut Screen) -> Result<Watch, Fail> {
     screen.confirm();
-    screen.show_stale("no leader answers");
+    screen.show_stale("no leader responds");
     loop {
         match api.watch(path).await {
             Err(fail) if fail.code == exit::UNREACHABLE => tokio::time::sleep(WATCH_AGAIN).await,

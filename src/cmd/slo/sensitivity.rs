@@ -30,7 +30,7 @@ pub(super) fn lines(all: &List<Sensitivity>, slo: &Object<Slo>) -> Vec<Line> {
     let share = if counts_time { "is bad time, or that fails" } else { "fails" };
     lines.push(
         format!(
-            "FROM is the share that {share}. This assumes even traffic, and no other failures."
+            "FROM is the percentage that {share}. This assumes even traffic, and no other failures."
         )
         .into(),
     );

@@ -77,8 +77,8 @@ pub(crate) struct UpArgs {
     /// URL at which people open the web page, which may have a path; turns on --login
     #[arg(long, value_name = "URL", value_parser = web_url)]
     pub(crate) external_url: Option<WebUrl>,
-    /// Address at which further coordinators reach this one, such as a.example.com:7601. Opens that
-    /// port to other hosts, and turns on --login
+    /// Address at which additional coordinators reach this one, such as a.example.com:7601. Opens
+    /// that port to other hosts, and turns on --login
     #[arg(long, value_name = "HOST:PORT", value_parser = host_port)]
     pub(crate) advertise: Option<HostPort>,
     /// Require a token or a certificate, from now on. Creates a certificate authority in the data

@@ -119,7 +119,7 @@ pub(super) async fn drill(api: &mut Api, added: &Added, hints: &CommandHints, we
     let mut names: Vec<String> = working.clone().take(ROWS_MAX).map(|p| p.name.clone()).collect();
     names.sort();
     let Some(first) = names.first() else { return };
-    print_out!("Showing failures to copies of the new probes; nothing is broken or sent.");
+    print_out!("Simulating failures on copies of the new probes; nothing is broken or sent.");
     let drills = match run_drills(api, &names).await {
         Ok(drills) => drills,
         Err(fail) => return print_err!("warning: the drill has no result: {}", fail.message),
@@ -134,12 +134,12 @@ pub(super) async fn drill(api: &mut Api, added: &Added, hints: &CommandHints, we
     };
     let which =
         if working.count() > ROWS_MAX { format!(" of {ROWS_MAX} probes") } else { String::new() };
-    print_out!("Drill{which}: {paged} of {all} ways to fail would reach you{unknown}.   {web}");
+    print_out!("Drill{which}: {paged} of {all} failure modes would page{unknown}.   {web}");
     if paged < all {
         let gaps =
             drills.iter().max_by_key(|d| d.status.shown() - d.status.count(&DrillOutcome::Paged));
         let name = gaps.map_or(first, |drill| &drill.metadata.name);
-        print_out!("  {}    # what closes the gaps", hints.of(&format!("describe drill {name}")));
+        print_out!("  {}    # suggested fixes", hints.of(&format!("describe drill {name}")));
     }
 }
 

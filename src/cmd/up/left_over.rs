@@ -144,7 +144,7 @@ async fn prune(api: &mut Api, left: &mut Entries) -> Result<(), Fail> {
     if let Some(problem) = reply.problems.first() {
         return Err(Fail::no(format!("{} ({})", problem.message, problem.hint)));
     }
-    print_out!("pruned {} that left the files", reply.changes.len());
+    print_out!("pruned resources that are no longer in the files: {}", reply.changes.len());
     for key in reply.changes.iter().filter_map(|change| change.key.as_ref()).take(ROWS_MAX) {
         print_out!("  {}/{} deleted", key.kind.to_ascii_lowercase(), key.name);
     }

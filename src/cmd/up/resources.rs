@@ -237,10 +237,13 @@ impl Resources {
             self.newer.save(node).await;
         }
         if !overwritten.is_empty() {
-            print_out!("the files have overwritten other changes of {}", names(&overwritten));
+            print_out!("the files have overwritten other changes to {}", names(&overwritten));
         }
         if !kept.is_empty() {
-            print_out!("kept the newer changes of {}; `apply -f` returns to a file", names(&kept));
+            print_out!(
+                "kept changes to {} that are newer than the files; `apply -f` overwrites them",
+                names(&kept)
+            );
         }
         let unchanged = AppliedChange { action: "unchanged".to_owned(), ..Default::default() };
         let kept = request.keep.into_iter().map(Some);
@@ -285,7 +288,10 @@ impl Resources {
             return self.list.share_missing(reply.changes.iter().filter_map(|c| c.key.clone()));
         }
         if let Err(fail) = self.list.update(api, reply, prunes, hints).await {
-            print_err!("warning: cannot tell which resources left the files: {}", fail.message);
+            print_err!(
+                "warning: cannot determine which resources were removed from the files: {}",
+                fail.message
+            );
         }
     }
 
@@ -332,7 +338,10 @@ impl Resources {
 }
 
 pub(super) fn print_refusal(fail: &Fail) {
-    print_err!("error: could not apply the files, so the stored resources run: {}", fail.message);
+    print_err!(
+        "error: could not apply the files; the previous configuration is still active: {}",
+        fail.message
+    );
 }
 
 fn print_changes(reply: &ApplyReply) {

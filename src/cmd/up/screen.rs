@@ -106,7 +106,7 @@ pub(super) async fn print(api: &mut Api, hints: &CommandHints, is_demo: bool, st
     if is_demo {
         suggest("drill shop-http", "            # what would page?");
         suggest("gameday run shop-outage", "    # 1 minute; the web page has a button");
-        suggest("gameday explore shop", "       # what does it need?");
+        suggest("gameday explore shop", "       # find its dependencies");
     }
     if probes.items.is_empty() {
         lines.push(format!(

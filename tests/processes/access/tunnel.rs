@@ -115,7 +115,7 @@ fn tunnel_leads_only_to_members_and_carries_no_coordinator() {
     let said = outsider.run(&["get", "probes"]);
     assert!(error_line(&said).contains("a client certificate is required"), "{said:?}");
     let said = Client { server, ..cluster.client("c1") }.run(&["get", "probes"]);
-    assert!(error_line(&said).contains("no coordinator answers"), "{said:?}");
+    assert!(error_line(&said).contains("no coordinator responds"), "{said:?}");
     cluster.coordinator.wait_for_line("rejected a coordinator in a tunnel");
 }
 

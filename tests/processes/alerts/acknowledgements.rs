@@ -171,8 +171,8 @@ fn people_acknowledge_a_page_here_or_in_pagerduty_while_its_ticket_waits() {
     let ticket = on_call.alert("ticket", "the ticket", |a| a["heldBy"].is_array());
     assert_eq!(ticket["heldBy"][0]["what"], "page, which fires too and is more urgent");
     let status = client.run(&["status"]).out;
-    assert!(status.contains("2 firing (1 held back), "), "{status}");
-    assert!(status.contains("held back door/ticket by page"), "{status}");
+    assert!(status.contains("2 firing (1 suppressed), "), "{status}");
+    assert!(status.contains("door/ticket is suppressed by page"), "{status}");
 
     // An acknowledgement in Probity is forwarded to PagerDuty.
     let said = client.run(&["alert", "ack", "door/page", "--reason", "on it"]);
@@ -203,7 +203,7 @@ fn people_acknowledge_a_page_here_or_in_pagerduty_while_its_ticket_waits() {
     assert_eq!(page["acknowledged"]["by"], "Anna Example");
     assert_eq!(page["acknowledged"]["receiver"], "oncall");
     let status = client.run(&["status"]).out;
-    assert!(status.contains("(2 acknowledged, 1 held back)"), "one incident: {status}");
+    assert!(status.contains("(2 acknowledged, 1 suppressed)"), "one incident: {status}");
     let audit = client.run(&["audit", "--for", "Alert/door/page"]).out;
     assert!(audit.contains("Anna Example") && audit.contains("on it"), "{audit}");
 
@@ -241,7 +241,10 @@ fn silence_by_label_holds_back_a_page_until_it_is_ended() {
     let page = on_call.alert("page", "the held page", |a| a["heldBy"].is_array());
     assert_eq!(page["heldBy"][0]["what"], "silence s-1 of me: new lock");
     let explained = client.run(&["alert", "explain", "door/page"]).out;
-    assert!(explained.contains("held back now by silence s-1 of me: new lock"), "{explained}");
+    assert!(
+        explained.contains("currently suppressed by silence s-1 of me: new lock"),
+        "{explained}"
+    );
     let listed = client.run(&["alert", "silences"]).out;
     assert!(listed.contains("service=door") && listed.contains("1h59m"), "{listed}");
     let unknown = client.run(&["alert", "silence", "door/pages"]);

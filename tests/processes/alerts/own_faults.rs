@@ -132,7 +132,7 @@ fn member_that_has_moved_gets_its_new_address_with_one_command() {
     let replace = || cluster.client.run(&["cluster", "replace", "c3", &new]);
     let said = wait_for("the change", || Some(replace()).filter(|said| said.code == 0));
 
-    assert!(said.out.contains(&format!("c3 answers at {new}")), "{said:?}");
+    assert!(said.out.contains(&format!("c3 is reachable at {new}")), "{said:?}");
     cluster.wait_for_members(&["c1", "c2", "c3"]);
 }
 

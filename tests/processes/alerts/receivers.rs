@@ -97,7 +97,7 @@ fn receiver_test_shows_the_answer_of_the_receiver() {
     for name in ["am", "pd", "slack", "teams", "genie", "hook"] {
         let said = cluster.client.run(&["receiver", "test", name]);
         assert_eq!(said.code, 0, "{name}: {said:?}");
-        assert!(said.out.contains(&format!("{name} accepted the test")), "{said:?}");
+        assert!(said.out.contains(&format!("test notification to {name} in")), "{said:?}");
     }
     for (name, why) in [
         ("unknown", "the receiver returned 404 Not Found: page not found"),

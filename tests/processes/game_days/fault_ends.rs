@@ -194,7 +194,7 @@ fn command_that_stops_following_says_that_the_game_day_continues() {
     system.cluster.server(0).kill9();
     let code = wait_for("the end of the command", || run.ended());
     let log = run.log();
-    assert!(code == 3 && log.contains("error: no coordinator answers"), "{code}: {log}");
+    assert!(code == 3 && log.contains("error: no coordinator responds"), "{code}: {log}");
     assert!(
         log.contains("the game day continues: `probity gameday report outage-1` shows it"),
         "{log}"

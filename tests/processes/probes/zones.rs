@@ -132,7 +132,7 @@ fn ticket_of_one_zone_is_handled_by_its_name() {
         ("alert ack shop/down:zone", "acknowledged"),
         ("alert explain shop/down:zone", "severity=ticket"),
         ("alert silence shop/down:zone --for 1h --reason known", "extent=zone"),
-        ("status", "held back"),
+        ("status", "is suppressed by"),
     ] {
         let said = client.run(&Vec::from_iter(command.split(' ')));
         assert!(said.out.contains(part), "{command}: {said:?}");

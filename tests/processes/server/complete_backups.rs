@@ -110,7 +110,7 @@ fn scheduled_backups_are_complete_and_keep_changes_that_are_newer_than_the_files
     let said = run(&up, RESTORE, 0);
 
     let server = start_restored(&up, &said, "up --config up.yaml");
-    server.wait_for_line("kept the newer changes of probe/retired");
+    server.wait_for_line("kept changes to probe/retired");
     succeed(&up.admin(), &["get", "probe", "web"]);
 }
 

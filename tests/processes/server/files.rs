@@ -27,7 +27,7 @@ fn changed_files_are_applied_and_missing_resources_are_named() {
     up.admin().wait_json("the difference", &["status"], |all| all["differingFiles"].is_array());
     server.signal(Signal::SIGHUP);
     server.wait_for_line("probe/web created");
-    assert!(server.log().contains("overwritten other changes of probe/web"), "{}", server.log());
+    assert!(server.log().contains("overwritten other changes to probe/web"), "{}", server.log());
     assert_eq!(server.stop(), 0);
     assert!(!up.start(&[]).log().contains("no longer"));
 }

@@ -30,7 +30,7 @@ fn one_command_writes_files_tests_the_receiver_and_can_run_again() {
     assert_eq!(secret.permissions().mode() & 0o777, 0o600);
     let (code, said) = run_beside(&up, &["get", "slo", "localhost-availability"]);
     assert_eq!(code, 0, "a command in this directory needs no flag: {said}");
-    server.wait_for_line("ways to fail would reach you");
+    server.wait_for_line("failure modes would page");
     assert_eq!(server.stop(), 0);
     assert!(!server.log().contains("s3cret"), "{}", server.log());
     up.start(&args).wait_for_line("No new file was needed.");

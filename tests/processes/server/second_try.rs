@@ -95,7 +95,7 @@ fn repeated_command_tells_the_result_of_a_drill() {
 
     let second = up.start(&[&target, "--notify", &format!("http://{}/a", site.address)]);
 
-    second.wait_for_line("ways to fail would reach you");
+    second.wait_for_line("failure modes would page");
 }
 
 #[test]

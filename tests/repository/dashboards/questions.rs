@@ -104,7 +104,7 @@ fn outages() -> Vec<Vec<Panel>> {
         .legend(&format!("{OF_PROBE}: {{{{reason}}}}")),
         panel(
             "Where do runs fail?",
-            "The share of bad runs, for each prober that has some.",
+            "The error rate of each prober that has bad runs.",
             View::Chart,
             &format!("{} / {} > 0", runs(", prober", bad), runs(", prober", counted)),
         )

@@ -60,7 +60,7 @@ fn problems_in(answer: Answer) -> Vec<Problem> {
     match answer {
         Answer::Refused(problems) => problems,
         Answer::Planned(_) | Answer::Offer(_) | Answer::IsLeft(_) => {
-            vec![Problem::new("", "unexpected type of answer from the injector")]
+            vec![Problem::new("", "unexpected type of response from the injector")]
         }
     }
 }

@@ -173,7 +173,7 @@ impl Service {
         if self.injector.config.admits(uid) {
             return Some(uid);
         }
-        tracing::warn!(uid, "refused a user");
+        tracing::warn!(uid, "rejected a user");
         refuse(client, format!("user {uid} may not ask the injector: add the user to `users`"));
         None
     }

@@ -278,7 +278,7 @@ impl Netfilter {
                 // The process was stopped and continued.
                 Err(Errno::EINTR) => {}
                 Err(Errno::EAGAIN) => {
-                    return Err(Error::new(ErrorKind::TimedOut, "the kernel did not answer"));
+                    return Err(Error::new(ErrorKind::TimedOut, "the kernel did not respond"));
                 }
                 Err(error) => return Err(error.into()),
             }

@@ -119,7 +119,7 @@ pub const KINDS: &[Kind] = &[
         parameters: &[TO, PROTOCOL, INTERFACE, PORT, SPARE],
         scope: Scope::Network,
         undo: UndoClass::Automatic,
-        text: "resets connections with a peer (TCP RST), and answers other packets with ICMP \
+        text: "resets connections with a peer (TCP RST), and rejects other packets with ICMP \
                \"port unreachable\"",
         build: |read| read.network(Effect::Reject, Direction::Both),
     },
@@ -233,7 +233,7 @@ pub const KINDS: &[Kind] = &[
         parameters: &[TO, optional("status", "503"), METHOD, URL_PATH, SHARE],
         scope: Scope::Network,
         undo: UndoClass::Automatic,
-        text: "answers requests with an error, without forwarding them",
+        text: "responds to requests with an error, without forwarding them",
         build: |read| {
             let status = read.status();
             read.http(HttpEffect::Abort(status))
@@ -255,7 +255,7 @@ pub const KINDS: &[Kind] = &[
         parameters: &[TO, required("body", "{}"), METHOD, URL_PATH, SHARE],
         scope: Scope::Network,
         undo: UndoClass::Automatic,
-        text: "replaces the bodies of answers",
+        text: "replaces the bodies of responses",
         build: |read| {
             let body = read.text("body").unwrap_or_default();
             read.http(HttpEffect::Body(body))
@@ -266,7 +266,7 @@ pub const KINDS: &[Kind] = &[
         parameters: &[TO, required("header", "Retry-After: 60"), METHOD, URL_PATH, SHARE],
         scope: Scope::Network,
         undo: UndoClass::Automatic,
-        text: "adds a header to answers, or replaces it",
+        text: "adds a header to responses, or replaces it",
         build: |read| {
             let (name, value) = read.header();
             read.http(HttpEffect::Header(name, value))
@@ -301,7 +301,7 @@ pub const KINDS: &[Kind] = &[
         parameters: &[TO],
         scope: Scope::Network,
         undo: UndoClass::Automatic,
-        text: "a server accepts connections, but does not answer a TLS hello",
+        text: "a server accepts connections, but does not respond to a TLS hello",
         build: |read| read.proxied(Proxied::Tls(TlsFault::Stalled)),
     },
     Kind {

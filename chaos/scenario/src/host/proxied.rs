@@ -79,13 +79,13 @@ impl fmt::Display for Proxied {
             Proxied::Tls(TlsFault::WrongName) => {
                 return write!(f, "get a certificate for another name");
             }
-            Proxied::Tls(TlsFault::Stalled) => return write!(f, "get no answer to a TLS hello"),
+            Proxied::Tls(TlsFault::Stalled) => return write!(f, "get no response to a TLS hello"),
             Proxied::Http(http) => http,
         };
         let method = http.method.as_deref().unwrap_or("any method");
         write!(f, "with {method} for {} ", http.path)?;
         match &http.effect {
-            HttpEffect::Abort(status) => write!(f, "are answered with status {status}"),
+            HttpEffect::Abort(status) => write!(f, "get a response with status {status}"),
             HttpEffect::Latency { delay_us } => write!(f, "wait {}", format_duration(*delay_us)),
             HttpEffect::Body(body) => write!(f, "get a body of {} bytes", body.len()),
             HttpEffect::Header(name, value) => write!(f, "get the header {name}: {value}"),

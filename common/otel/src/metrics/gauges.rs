@@ -73,7 +73,7 @@ pub(super) fn next_request(
     let status = meter
         .i64_gauge("probity.http.status_code")
         .with_unit("{status}")
-        .with_description("The HTTP status of the last run, or 0 without an answer.")
+        .with_description("The HTTP status of the last run, or 0 without a response.")
         .build();
     let expiry = meter
         .i64_gauge("probity.certificate.expiry")

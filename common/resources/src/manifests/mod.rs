@@ -99,7 +99,7 @@ fn check_metadata(tree: &Node, mistakes: &mut Mistakes) {
     let name = text_at(tree, "metadata.name");
     let has_name = !name.is_empty() || value_at(tree, "metadata.generateName").is_some();
     if !has_name || !name.bytes().all(|b| matches!(b, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.')) {
-        report("metadata.name", "Kubernetes refuses this name", "expected a-z, 0-9 and -");
+        report("metadata.name", "Kubernetes rejects this name", "expected a-z, 0-9 and -");
     }
     if value_at(tree, "metadata.displayName").is_some() {
         report("metadata.displayName", "Kubernetes does not know this key", "remove it");

@@ -35,9 +35,9 @@ fields! {
         _api_version: String = word(&[OPENSLO_VERSION]),
         /// May be left out.
         _kind: String = word(&["AlertPolicy"]),
-        /// Identifies a policy that is written in place.
+        /// Identifies a policy that is defined inline.
         metadata: Option<String> = object(policy_name),
-        /// A policy that is written in place.
+        /// A policy that is defined inline.
         spec: Option<AlertPolicySpec> = policy_spec(),
     }
     rules [
@@ -161,7 +161,7 @@ fields! {
         _kind: String = word(&["AlertCondition"]),
         /// OpenSLO's metadata of the condition. It is only stored.
         _metadata: () = note(),
-        /// A condition that is written in place.
+        /// A condition that is defined inline.
         spec: Option<AlertConditionSpec> = condition_spec(),
     }
     rules [Rule::one_of("condition", &["conditionRef", "spec"])]
@@ -259,7 +259,7 @@ fields! {
         _kind: String = word(&["AlertNotificationTarget"]),
         /// OpenSLO's metadata of the target. It is only stored.
         _metadata: () = note(),
-        /// A target that is written in place.
+        /// A target that is defined inline.
         spec: Option<NotificationTargetSpec> = target_spec(),
     }
     rules [Rule::one_of("target", &["targetRef", "spec"])]

@@ -101,12 +101,12 @@ fields! {
         proxy: Option<HttpProxy> = receivers::proxy(),
         /// The tenant in Mimir, Cortex or Thanos. It is sent as X-Scope-OrgID and THANOS-TENANT.
         tenant: String = tenant(),
-        /// Further headers of each query, as NAME: VALUE or NAME: {secretRef, prefix}.
+        /// Additional headers of each query, as NAME: VALUE or NAME: {secretRef, prefix}.
         headers: (Vec<Header>, Vec<SecretHeader>) = headers_with_secrets(),
-        /// Further parameters of each query, such as partial_response for Thanos.
+        /// Additional parameters of each query, such as partial_response for Thanos.
         parameters: BTreeMap<String, String> = text_map(),
-        /// Let the server sum the rates of counters. The answers are then small, and the counts are
-        /// estimates.
+        /// Let the server sum the rates of counters. The responses are then small, and the counts
+        /// are estimates.
         aggregate: bool = flag().or("false"),
     }
 }
@@ -183,7 +183,7 @@ fields! {
         client_secret: String = secret().required(),
         /// Scopes to request.
         scopes: Vec<String> = list(text()),
-        /// Further parameters of the token request, such as audience.
+        /// Additional parameters of the token request, such as audience.
         parameters: Vec<Header> = text_map().map(pairs),
     }
 }

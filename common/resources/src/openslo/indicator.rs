@@ -13,7 +13,7 @@ fields! {
     struct IndicatorFields {
         /// What the indicator means, for people.
         description: Option<String> = description(),
-        /// The share of good events.
+        /// The ratio of good events.
         ratio_metric: Option<Kind> = object(ratio).flatten(),
         /// A value that each objective compares with a limit, by its op and value.
         threshold_metric: Option<Kind> = metric::query().map(Kind::Threshold),
@@ -49,7 +49,7 @@ fields! {
 
 fields! {
     struct UseFields {
-        /// What is measured: an SLI that is written in place.
+        /// What is measured: an SLI that is defined inline.
         indicator: Option<IndicatorSpec> = object(|f: InlineFields, _| f.spec),
         /// The name of an SLI, instead of indicator.
         indicator_ref: String = openslo_name(),
@@ -87,7 +87,7 @@ fields! {
         total: Option<Metric> = metric::total(),
         /// A ratio from 0 to 1, instead of good, bad and total.
         raw: Option<MetricQuery> = metric::query(),
-        /// Whether raw is the share of successes or of failures.
+        /// Whether raw is the ratio of successes or of failures.
         raw_type: bool = words(&[("success", false), ("failure", true)]),
     }
     rules [

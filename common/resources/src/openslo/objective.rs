@@ -25,11 +25,11 @@ const COMPARISONS: &[(&str, Comparison)] = &[
 
 fields! {
     pub(super) struct ObjectiveFields {
-        /// A name for people. Commands call a further objective SLO.NAME, where NAME is this text
+        /// A display name. Commands call an additional objective SLO.NAME, where NAME is this text
         /// in lower case with - for other characters. If that is empty, a number or not unique,
         /// NAME is the position from 1.
         display_name: String = text(),
-        /// The share of events, runs or slices that must be good, such as 0.999.
+        /// The ratio of events, runs or slices that must be good, such as 0.999.
         target: Option<u32> = positive_number(units::parse_ratio_ppm, "0.999", Some(1)),
         /// The same in percent, with or without %, instead of target.
         target_percent: Option<u32> = target_percent(),
@@ -37,7 +37,7 @@ fields! {
         op: Option<Comparison> = comparison(),
         /// With thresholdMetric: the limit.
         value: Option<String> = decimal(),
-        /// With Timeslices: a slice is good if its share of good events reaches this.
+        /// With Timeslices: a slice is good if its ratio of good events reaches this.
         time_slice_target: u32 = slice_target(),
         /// With Timeslices and RatioTimeslices: the length of a slice, as minutes or as a duration.
         /// It is whole minutes that divide an hour, or whole hours that divide a day.

@@ -24,7 +24,7 @@ fields! {
         /// Alerts when a command with `format: nagios` has reported WARNING for this time, or
         /// when the registration of a domain ends soon.
         warning_for: Option<u64> = duration(),
-        /// For slowerThan: the share of runs, in percent, that must not take longer.
+        /// For slowerThan: the percentage of runs that must not take longer.
         percentile: u32 = positive_number(percentile, "99.9", Some(100)).or("95"),
         /// For slowerThan: the time over which the runs are counted; at least two intervals.
         r#for: Option<u64> = duration_like("10m").by_default(format!(

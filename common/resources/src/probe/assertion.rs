@@ -248,9 +248,9 @@ fields! {
         matches: Option<String> = pattern(),
         /// Regular expression that the value must not match.
         not_matches: Option<String> = pattern(),
-        /// The answer must have the header.
+        /// The response must have the header.
         present: bool = flag(),
-        /// The answer must not have the header.
+        /// The response must not have the header.
         absent: bool = flag(),
     }
     rules [Rule::one_of(

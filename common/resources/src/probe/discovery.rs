@@ -27,7 +27,7 @@ fields! {
     struct TargetsFields {
         /// A fixed list of targets.
         r#static: Vec<Target> = fixed(0),
-        /// Discovers targets over HTTP. The answer has the format of Prometheus' http_sd:
+        /// Discovers targets over HTTP. The response has the format of Prometheus' http_sd:
         /// [{targets: [host:port], labels: {}}], in JSON or YAML.
         http_sd as "httpSD": Option<Refreshed> = object(http_sd),
         /// Discovers targets in files on every coordinator's host, in the format of Prometheus'
@@ -205,7 +205,7 @@ fields! {
         /// Names of SRV records, such as _http._tcp.example.com.
         names: Vec<String> =
             list_of(1..=LIST_MAX, "entries", parsed(srv_name, "_http._tcp.example.com")).required(),
-        /// DNS servers to query: udp://10.0.0.53 (TCP for truncated answers) or tcp://10.0.0.53.
+        /// DNS servers to query: udp://10.0.0.53 (TCP for truncated responses) or tcp://10.0.0.53.
         servers: Vec<ResolverServer> =
             list_of(0..=SERVERS_MAX, "servers", string(plain_server, "udp://10.0.0.53"))
                 .by_default("the coordinator's resolver"),

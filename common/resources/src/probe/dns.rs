@@ -26,7 +26,7 @@ fields! {
         r#type: String = parsed(dns_types::canonical_record_type, "AAAA").or("A"),
         /// IN, CH, HS, NONE, ANY or a number.
         class: u32 = parsed(class, "CH").by_default("IN"),
-        /// With udp, a truncated answer is fetched again over TCP. tls is RFC 7858, and https is
+        /// With udp, a truncated response is fetched again over TCP. tls is RFC 7858, and https is
         /// RFC 8484.
         transport: DnsTransport = words(&[
             ("udp", DnsTransport::Udp),
@@ -49,10 +49,10 @@ fields! {
             object(|f: EdnsFields, _| (f.size, f.dnssec_ok)),
         )
         .or("{}"),
-        /// Validates the answer on the prober (RFC 4035). This needs further queries to the same
+        /// Validates the answer on the prober (RFC 4035). This needs additional queries to the same
         /// server, which must answer for the whole chain.
         dnssec: Option<DnssecValidation> = object(dnssec).switch(),
-        /// Requirements for a good answer.
+        /// Requirements for a good response.
         expect: Option<DnsExpect> = object(expect),
     }
     rules [Rule::any_of(&["name", "server"], "is missing").at("name").hint(
@@ -100,9 +100,9 @@ fields! {
     struct EdnsFields {
         // DNS Flag Day 2020 recommends this default, so that responses are not fragmented. It is
         // below the maximum of 1,400 bytes that RFC 9715 recommends.
-        /// Maximum size of an answer over UDP, in bytes.
+        /// Maximum size of a response over UDP, in bytes.
         size: u32 = int(512..=65_535).or("1232"),
-        /// Ask for DNSSEC signatures in the answer (the DO bit).
+        /// Ask for DNSSEC signatures in the response (the DO bit).
         dnssec_ok: bool = flag().or("false"),
     }
 }
@@ -163,7 +163,7 @@ fields! {
     struct ExpectFields {
         /// Accepted response codes, by name or number.
         rcodes: Vec<String> = list(parsed(dns_types::rcode, "NXDOMAIN")).by_default("[NOERROR]"),
-        /// Flags that the answer must have (true) or must not have (false).
+        /// Flags that the response must have (true) or must not have (false).
         flags: Option<FlagFields> = object(as_written::<FlagFields>),
         /// An older spelling of answer.minCount.
         min_answers: u32 = int(0..=1_000).or("0"),
@@ -175,9 +175,9 @@ fields! {
         authority: Option<DnsSectionExpect> = object(section),
         /// Requirements for the additional section. The OPT record is ignored.
         additional: Option<DnsSectionExpect> = object(section),
-        /// Maximum size of the whole answer in bytes.
+        /// Maximum size of the whole response in bytes.
         max_size: u32 = int(12..=65_535),
-        /// Further servers whose SOA serial for the name must be the same.
+        /// Additional servers whose SOA serial for the name must be the same.
         same_serial_as: Vec<String> = list(text()),
     }
 }

@@ -17,7 +17,8 @@ fields! {
     pub(super) struct DomainFields {
         /// The name as it was registered, without www.
         name: String = target_or("example.com"),
-        /// Runs warn when the registration ends within this time. An alert with warningFor tells.
+        /// Runs warn when the registration ends within this time. To be notified, add an alert with
+        /// warningFor.
         warn_within: u64 = duration_in("1d", "366d").or("21d"),
         /// The base URL of the registry's RDAP service, instead of the one in the bootstrap list.
         server: String = string(http_url, "https://rdap.example.net/"),

@@ -16,7 +16,7 @@ fields! {
         metadata: (Vec<Header>, Vec<SecretHeader>) = headers_with_secrets(),
         /// TLS options. If present, even empty, the connection uses TLS.
         tls: Option<TlsOptions> = tls::options(),
-        /// Requirements for a good answer.
+        /// Requirements for a good response.
         expect: Vec<String> = object(|f: ExpectFields, _| f.status),
     }
 }

@@ -44,10 +44,10 @@ fields! {
         body_file: String = secret(),
         /// Authentication.
         auth: Option<HttpAuth> = object(auth),
-        /// How many redirects are followed. With 0, a redirect is an answer like any other.
+        /// How many redirects are followed. With 0, a redirect is a response like any other.
         /// Credentials are sent only to the first host.
         follow_redirects: u32 = int(0..=REDIRECTS_MAX).or("0"),
-        /// Requirements for a good answer.
+        /// Requirements for a good response.
         expect: Option<HttpExpect> = object(expect).or("{}"),
     }
     rules [Rule::at_most_one("request bodies", BODIES)]
@@ -204,7 +204,7 @@ fields! {
         client_secret: String = secret().required(),
         /// Scopes to request.
         scopes: Vec<String> = list(text()),
-        /// Further parameters of the token request, such as audience.
+        /// Additional parameters of the token request, such as audience.
         parameters: Vec<Header> = form(),
     }
 }

@@ -101,7 +101,7 @@ fields! {
         max_hops: u32 = int(1..=64).or("30"),
         /// Packets per hop.
         queries: u32 = int(1..=8).or("3"),
-        /// How long to wait for answers. Five hops are probed at the same time.
+        /// How long to wait for replies. Five hops are probed at the same time.
         wait: u64 = duration_in("10ms", "10s").or("1s"),
     }
 }

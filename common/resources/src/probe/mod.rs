@@ -111,7 +111,7 @@ fields! {
         // Each alert applies to every target, so the work grows with alerts times targets.
         /// Alerts that need no SLO. Each target has alerts of its own.
         alerts: Vec<AlertFields> = list_of(0..=20, "alerts", object(as_written)),
-        /// The share of runs that must be good in 30 days, such as 99.9%. It creates the SLO
+        /// The percentage of runs that must be good in 30 days, such as 99.9%. It creates the SLO
         /// NAME-availability, which is changed and deleted with the probe.
         _slo: String = crate::owned_slo::objective(),
         /// The BurnRatePolicy with the alert rules of that SLO, instead of the default rules.
@@ -131,7 +131,7 @@ fields! {
         icmp: Option<Kind> = object(icmp::icmp).map(Kind::Icmp).switch(),
         /// A certificate watch: completes a TLS handshake and checks the server's certificates.
         tls: Option<Kind> = object(tls::watch).map(Kind::Tls).switch(),
-        /// Sends a datagram and waits for an answer.
+        /// Sends a datagram and waits for a response.
         udp: Option<Kind> = object(udp::udp).map(Kind::Udp).switch(),
         /// Calls grpc.health.v1.Health/Check. The remaining time of the run is the deadline of the
         /// call.
@@ -349,7 +349,7 @@ fn check_options(spec: &ProbeSpec, kind: &Kind, here: &Here, mistakes: &mut Mist
         here.mistake(mistakes, "icmp.packetInterval", message, hint);
     }
     if spec.invert && !spec.fail_on.is_empty() {
-        let message = "an inverted probe fails on every answer, so failOn has no effect";
+        let message = "an inverted probe fails on every response, so failOn has no effect";
         here.mistake(mistakes, "failOn", message, "leave it out");
     }
     if spec.invert
@@ -413,9 +413,9 @@ fields! {
         auth: Option<u64> = duration(),
         /// Sending the request.
         request: Option<u64> = duration(),
-        /// Waiting for the answer.
+        /// Waiting for the response.
         first_byte: Option<u64> = duration(),
-        /// Receiving the rest of the answer.
+        /// Receiving the rest of the response.
         transfer: Option<u64> = duration(),
         /// The round trip.
         rtt: Option<u64> = duration(),

@@ -76,7 +76,7 @@ pub(super) fn net(f: NetFields, mistakes: &mut Mistakes) -> Option<NetOptions> {
 
 fields! {
     struct ResolverFields {
-        /// Servers as udp://10.0.0.53 (TCP for truncated answers), tcp://10.0.0.53,
+        /// Servers as udp://10.0.0.53 (TCP for truncated responses), tcp://10.0.0.53,
         /// tls://1.1.1.1#NAME or https://1.1.1.1/dns-query#NAME, where NAME is the name in the
         /// server's certificate.
         servers: Vec<ResolverServer> =

@@ -19,7 +19,7 @@ fields! {
         /// Selects the suitable probers. Without it, all probers are suitable.
         selector: Option<Selector> =
             object(|f: SelectorFields, _| Selector { match_labels: f.match_labels }),
-        /// The zones that run the probe: their names, or all. Each gives one prober, and further
+        /// The zones that run the probe: their names, or all. Each gives one prober, and additional
         /// hosts fill up to three. A listed zone counts even if the probe has never worked there.
         zones: Vec<String> = list_of(1..=ZONES_MAX, "zones", text_like("frankfurt")),
         /// How many probers run the probe: a number, or all. Without count and zones, a probe that

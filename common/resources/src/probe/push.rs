@@ -42,7 +42,7 @@ fields! {
         grace: u64 = duration_in("1s", "31d").or("5m"),
         /// The secret with the token in the job's URL. Each coordinator needs the file.
         token: String = secret().required(),
-        /// Refuse GET and HEAD, so that a mail scanner or a click on the URL is never a report.
+        /// Reject GET and HEAD, so that a mail scanner or a click on the URL is never a report.
         post_only: bool = flag().or("false"),
     }
     rules [

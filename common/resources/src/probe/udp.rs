@@ -14,8 +14,8 @@ fields! {
         send: Option<Vec<u8>> = or_secret(text_bytes()),
         /// Bytes to send, as hexadecimal digits. An alternative to send.
         send_hex: Vec<u8> = hex_bytes(),
-        /// Regular expression that an answer must match. Other answers are ignored. Without it, any
-        /// answer is good.
+        /// Regular expression that a response must match. Other responses are ignored. Without it,
+        /// any response is good.
         expect: String = pattern(),
     }
     rules [Rule::excludes("sendHex", &["send"])]

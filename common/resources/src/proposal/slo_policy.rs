@@ -34,7 +34,7 @@ pub(super) fn yaml(probe: &str, probers: u32) -> String {
     let evidence = evidence(probers);
     format!(
         "---
-# When the SLO alerts. A few failed runs or a short restart wake nobody.
+# When the SLO alerts. A few failed runs or a short restart do not page.
 apiVersion: probity/v1
 kind: BurnRatePolicy
 metadata: {{name: {name}}}

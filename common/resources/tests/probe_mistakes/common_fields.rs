@@ -96,7 +96,7 @@ fn oddities_to_fail_on() {
     );
     check(
         "target: a:1\ntcp: {}\ninvert: true\nfailOn: any",
-        &["4:9: spec.failOn: an inverted probe fails on every answer, so failOn has no effect \
+        &["4:9: spec.failOn: an inverted probe fails on every response, so failOn has no effect \
            (leave it out)"],
     );
 }

@@ -106,7 +106,7 @@ pub(super) fn make_plan(args: &FaultRunArgs, global: &Global) -> Result<(Plan, P
         Ok(planned) if problems.is_empty() => Ok(planned),
         found => {
             problems.extend(found.err().iter().flatten().map(Problem::to_string));
-            let refused = format!("{} is refused, and nothing was changed", args.kind);
+            let refused = format!("{} was rejected, and nothing was changed", args.kind);
             Err(Fail::misuse(format!("{refused}\n  {}", problems.join("\n  "))))
         }
     }
@@ -155,8 +155,8 @@ fn own_port_note(plan: &Plan) -> Option<String> {
     let mut peers = traffic.peers.iter().filter(|peer| !peer.address.is_loopback());
     let peer = peers.find(|peer| own.contains(&peer.address))?;
     Some(format!(
-        "note      {peer} is this host, so other hosts' connections to it are not disturbed: a \
-         network.* fault with --port {} disturbs them",
+        "note      {peer} is this host, so other hosts' connections to it are not affected: a \
+         network.* fault with --port {} affects them",
         peer.port?
     ))
 }

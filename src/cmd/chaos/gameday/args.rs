@@ -31,10 +31,10 @@ pub(crate) enum GameDayCommand {
     #[command(after_help = "Without --pods, --hosts, --unit or --container, it explores the \
             fault proxies.\n\nExamples:\n  probity gameday explore checkout --pods app=checkout\n  \
             probity gameday explore shop --unit shop.service --write shop-dependencies.yaml\n\n\
-            Exit codes: 0 all is known, 1 an error, 4 aborted, 5 a cell is unknown or a host \
-            refused")]
+            Exit codes: 0 complete, 1 an error, 4 aborted, 5 a cell is unknown or a host \
+            rejected a fault")]
     Explore(Box<super::explore::args::ExploreArgs>),
-    /// Compare the newest game day of a scenario with earlier ones
+    /// Compare the latest game day of a scenario with earlier ones
     #[command(after_help = "Exit codes: 0 not slower, 1 a measured time got longer, 5 unknown")]
     Trend {
         /// Name of the scenario, or observe-PROBE
@@ -97,7 +97,7 @@ pub(crate) struct ObserveArgs {
     /// Alert that must page, or with --expect up must not fire; repeatable
     #[arg(long = "alert", value_name = "SOURCE/RULE")]
     pub(crate) alerts: Vec<String>,
-    /// With --expect up: the highest share of bad runs, such as 1%
+    /// With --expect up: the maximum error rate, such as 1%
     #[arg(long, value_name = "PERCENT", value_parser = probity_proto::units::parse_percent_ppm)]
     pub(crate) max_errors: Option<u32>,
     /// Time from the command's exit to the undo [default: what the probes, their own alerts and

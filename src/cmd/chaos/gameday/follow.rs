@@ -98,7 +98,7 @@ pub(super) async fn follow(
             stream = tokio::select! {
                 stream = watch(api, &path, name) => stream?,
                 _ = interrupts.next() => {
-                    let fail = Fail::new(exit::UNREACHABLE, "no coordinator answers".to_owned());
+                    let fail = Fail::new(exit::UNREACHABLE, "no coordinator responds".to_owned());
                     return Err(not_aborted(name, &fail));
                 }
             };

@@ -94,7 +94,7 @@ impl<'a> Observer<'a> {
         let (namespace, name) = (api.namespace.clone(), self.name.to_owned());
         let request = ReportObservedRequest { namespace, name, report };
         let call = api.call(async |mut c| c.report_observed(request.clone()).await);
-        let silent = |_| Fail::new(exit::UNREACHABLE, "no coordinator answers");
+        let silent = |_| Fail::new(exit::UNREACHABLE, "no coordinator responds");
         timeout(CALL_TIMEOUT, call).await.map_err(silent)?
     }
 

@@ -12,10 +12,10 @@ use crate::cmd::servers::server_args;
 #[command(after_help = "Examples:\n  probity invite --zone singapore\n  probity invite --zone \
         frankfurt --pool 20 --valid 90d")]
 pub(crate) struct InviteArgs {
-    /// Place in which the host stands. Probers of one zone have one vote together
+    /// Zone of the host. Probers of one zone share one vote
     #[arg(long, value_name = "NAME")]
     pub(crate) zone: String,
-    /// Further label of the prober, which cannot set any itself; repeatable
+    /// Additional label of the prober, which cannot set any itself; repeatable
     #[arg(long, value_name = "KEY=VALUE", value_parser = server_args::parse_label)]
     pub(crate) label: Vec<(String, String)>,
     /// Let hosts come and go with one invitation, up to this many at a time

@@ -59,7 +59,7 @@ pub(super) async fn print(config: &ProberConfig, started: Instant) -> Outcome {
 
 fn print_checks(found: &DescribeZoneReply) {
     if !found.sick_reason.is_empty() {
-        print_out!("Its runs do not count, because it is sick: {}.", found.sick_reason);
+        print_out!("Its runs do not count, because it is unhealthy: {}.", found.sick_reason);
     }
     match found.working {
         0 if found.pending == 0 && found.down.is_none() && found.not_counted.is_none() => {

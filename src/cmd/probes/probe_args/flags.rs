@@ -225,7 +225,7 @@ pub(super) struct HttpArgs {
     /// HTTP version: auto, 1.1, 2 or 3; 3 uses QUIC, and does not work with --proxy
     #[arg(long, value_parser = http_version, value_name = "VERSION", help_heading = HTTP)]
     http: Option<HttpVersion>,
-    /// Request compressed answers, and decode them
+    /// Request compressed responses, and decode them
     #[arg(long, help_heading = HTTP)]
     compressed: bool,
     /// Proxy to use: http://host:port or socks5://host:port
@@ -262,7 +262,7 @@ pub(super) struct HttpArgs {
     /// Value that a JSON body must contain, as '$.status=ok'; repeatable
     #[arg(long, value_parser = json_path, value_name = "PATH=VALUE", help_heading = HTTP)]
     expect_json: Vec<JsonPathAssertion>,
-    /// Header that the answer must have, as 'name: value' or 'name'; repeatable
+    /// Header that the response must have, as 'name: value' or 'name'; repeatable
     #[arg(long, value_name = "HEADER", help_heading = HTTP)]
     expect_header: Vec<String>,
 }

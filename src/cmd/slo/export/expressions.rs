@@ -47,7 +47,7 @@ impl<'s> Measure<'s> {
                 Ok(Measure::Ratio { query, is_failure: raw.is_failure })
             }
             _ if spec.max_duration_us > 0 => {
-                not("the metrics of probers do not tell slow good runs from slow bad ones")
+                not("the metrics of probers do not distinguish slow good runs from slow bad ones")
             }
             (_, Some(Spec::Probe(probe))) if lower::push(probe.kind.as_ref()).is_some() => {
                 not("no prober counts the runs of a push check")

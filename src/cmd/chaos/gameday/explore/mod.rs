@@ -188,7 +188,7 @@ fn announcement(args: &ExploreArgs, service: &Service, plan: &Plan, places: usiz
     let probes: Vec<&str> = service.probes.iter().map(|probe| probe.name.as_str()).collect();
     let mut lines = vec![
         format!("Each will be cut, then slowed, on {place}. Its users will notice."),
-        format!("Pages of {} are held; any other page ends it.", probes.join(", ")),
+        format!("Pages of {} are suppressed; any other page ends it.", probes.join(", ")),
     ];
     if !service.slos.is_empty() {
         let spent = probity_proto::percent::exact(args.budget.into());
@@ -211,7 +211,9 @@ async fn prepare(api: &mut Api, scenario: &Value, stored: &mut Vec<String>) -> R
     if let Some(same) = all.iter().find(|other| other.metadata.name == name)
         && same.metadata.annotations.as_ref().is_none_or(|all| all[scenarios::OWN].is_null())
     {
-        return Err(Fail::no(format!("somebody has written a scenario {name}: rename it first")));
+        return Err(Fail::no(format!(
+            "a user-defined scenario {name} already exists: rename it first"
+        )));
     }
     let request = ApplyRequest {
         request_id: request_id(),
