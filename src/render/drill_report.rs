@@ -55,8 +55,8 @@ fn told(told: &DrillReceiver) -> String {
     let DrillReceiver { receiver, state, status, .. } = told;
     let mut text = match state {
         DrillReceiverState::Accepted => format!("{receiver} {}", optional(status)),
-        DrillReceiverState::Worked => format!("would tell {receiver} (worked last time)"),
-        DrillReceiverState::Untested => format!("would tell {receiver} (never tested)"),
+        DrillReceiverState::Worked => format!("would notify {receiver} (worked last time)"),
+        DrillReceiverState::Untested => format!("would notify {receiver} (never tested)"),
         DrillReceiverState::Sending | DrillReceiverState::Broken | DrillReceiverState::Other(_) => {
             format!("{receiver} is {state}")
         }
