@@ -250,7 +250,7 @@ impl FaultBook {
             .filter(|w| w.wanted && !halted)
             .map(|w| (w.fault_id.as_str(), w))
             .collect();
-        let reason = if halted { "halted" } else { "asked to end" };
+        let reason = if halted { "halted" } else { "stop requested" };
         let unwanted: Vec<String> =
             self.active.keys().filter(|id| !wanted.contains_key(id.as_str())).cloned().collect();
         for fault_id in unwanted {

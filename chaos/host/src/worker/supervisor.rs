@@ -177,7 +177,7 @@ impl Running for Supervised {
     }
 
     fn end(&mut self) -> io::Result<()> {
-        self.supervisor.decide(|rules, now_us| rules.end(self.id(), "asked to end", now_us));
+        self.supervisor.decide(|rules, now_us| rules.end(self.id(), "stop requested", now_us));
         self.run_steps()
     }
 }
