@@ -87,21 +87,21 @@ fn game_day_is_inconclusive_when_its_fault_ended_early() {
         (
             104 * S,
             GameDayResult::Inconclusive,
-            "proxy.reset on p0 was in force for 1m44s of 5m (35%): the proxy passes (its lease \
+            "proxy.reset on p0 was active for 1m44s of 5m (35%): the proxy passes (its lease \
              ended)",
             346_666,
         ),
         (
             HOLD - S,
             GameDayResult::Inconclusive,
-            "proxy.reset on p0 was in force for 4m59s of 5m (99%): the proxy passes (its lease \
+            "proxy.reset on p0 was active for 4m59s of 5m (99%): the proxy passes (its lease \
              ended)",
             996_666,
         ),
         (
             2 * S + S / 2,
             GameDayResult::Inconclusive,
-            "proxy.reset on p0 was in force for 2.5s of 5m (1%): the proxy passes (its lease \
+            "proxy.reset on p0 was active for 2.5s of 5m (1%): the proxy passes (its lease \
              ended)",
             8_333,
         ),
@@ -134,7 +134,7 @@ fn prober_that_comes_back_says_when_its_fault_really_ended() {
     );
     let (result, reason, ppm) = wait_for_result(&mut world);
     assert_eq!((result, ppm), (GameDayResult::Inconclusive, Some(200_000)), "{reason}");
-    assert!(reason.contains("was in force for 1m of 5m (20%)"), "{reason}");
+    assert!(reason.contains("was active for 1m of 5m (20%)"), "{reason}");
 }
 
 #[test]
@@ -145,7 +145,7 @@ fn fault_of_a_lost_prober_counts_until_that_prober_fell_silent() {
     let (result, reason, ppm) = wait_for_result(&mut world);
     assert_eq!((result, ppm), (GameDayResult::Inconclusive, Some(500_000)), "{reason}");
     assert!(reason.starts_with("an undo was not verified: check the host; "), "{reason}");
-    assert!(reason.contains("was in force for 2m30s of 5m (50%)"), "{reason}");
+    assert!(reason.contains("was active for 2m30s of 5m (50%)"), "{reason}");
 }
 
 #[test]
@@ -169,7 +169,7 @@ fn every_fault_that_ended_early_is_counted_and_some_are_named() {
     let reports = reports.collect();
     world.apply(Op::FaultReports(FaultReports { reports }));
     let (_, reason, _) = wait_for_result(&mut world);
-    assert_eq!(reason.matches("was in force for 10s of 5m (3%)").count(), 3, "{reason}");
+    assert_eq!(reason.matches("was active for 10s of 5m (3%)").count(), 3, "{reason}");
     assert!(reason.ends_with("; 3 more faults ended early"), "{reason}");
 }
 
@@ -379,7 +379,7 @@ fn alert_of_a_probe_is_expected_like_that_of_an_slo() {
     let timeline: Vec<&str> = day.timeline.iter().map(|t| t.what.as_str()).collect();
     assert!(timeline.contains(&"firing") && timeline.contains(&"delivered"), "{timeline:?}");
     let paged = day.measured.iter().find(|m| m.what == "paged after injection").expect("a page");
-    assert!(paged.ok && paged.note.starts_with("theory 5.5 s"), "{paged:?}");
+    assert!(paged.ok && paged.note.starts_with("predicted 5.5 s"), "{paged:?}");
     assert!(day.budgets.is_empty(), "{:?}", day.budgets);
 }
 

@@ -81,7 +81,7 @@ fn observer_that_vanishes_leaves_its_undo_in_the_report() {
         stage.play(22);
 
         let reason = "on laptop (observe): gameday observe stopped reporting, so the fault may \
-            still be in force: run `mend`";
+            still be active: run `mend`";
         assert_result(&stage.day(), Inconclusive, reason);
     }
 }
@@ -97,7 +97,7 @@ fn runs_before_the_exit_of_a_command_prove_nothing() {
     stage.play(10);
     report(&mut stage, Undone);
 
-    let reason = "step a was in force for less than an interval of shop";
+    let reason = "step a was active for less than an interval of shop";
     assert_result(&stage.finish(), Inconclusive, reason);
 }
 
@@ -115,7 +115,7 @@ fn runs_count_until_the_end_of_the_step_of_a_slow_command() {
 
         let day = stage.finish();
 
-        let note = "runs during the fault: 78 good, 2 bad; they can miss an error rate of 4%";
+        let note = "runs during the fault: 78 good, 2 bad; error rates up to 4% may go undetected";
         assert_eq!(day.measured[0].note, note, "{kind}");
     }
 }

@@ -82,7 +82,7 @@ fn harmless_fault_passes() {
     assert_result(&day, Passed, "");
     assert_eq!(
         day.measured[0].note,
-        "runs during the fault: 10 good, 0 bad; they can miss an error rate of 30%"
+        "runs during the fault: 10 good, 0 bad; error rates up to 30% may go undetected"
     );
 }
 

@@ -67,7 +67,7 @@ fn undo_is_not_a_failover() {
     for expect in [up(30, 0, 0), up(0, 30, 0)] {
         let day = Stage::new().run(quiet(vec![step("cut", "shop", 8)], expect));
         assert_eq!(day.result(), Failed);
-        assert!(day.result_reason.ends_with("not back while the fault was in force"), "{day:?}");
+        assert!(day.result_reason.ends_with("not back while the fault was active"), "{day:?}");
     }
 }
 

@@ -71,7 +71,7 @@ fn each_routed_receiver_must_accept_unless_one_is_named() {
         (None, "", Passed, "pager was the last to accept it"),
         (Some("pager"), "", Failed, "pager did not accept it: 400"),
         (Some("pager"), "pager", Failed, "pager did not accept it: 400"),
-        (Some("chat"), "pager", Passed, "theory"),
+        (Some("chat"), "pager", Passed, "predicted"),
         (None, "mail", Failed, "no route gave shop/down to mail"),
     ] {
         let mut stage = Stage { refusing, ..Stage::new() };
@@ -193,7 +193,7 @@ fn refused_step_erases_no_proved_failure_and_proves_none() {
         let down_s = if proxy == "shop" { 10 } else { 0 };
         let day = Stage::new().run_with_outage(plan(steps, vec![expect]), down_s);
         assert_eq!(day.result(), result, "{:?}", day.measured);
-        assert!(day.result_reason.contains("refused by injector"), "{}", day.result_reason);
+        assert!(day.result_reason.contains("rejected by injector"), "{}", day.result_reason);
     }
 }
 

@@ -84,7 +84,7 @@ fn head(site: &Site, view: &Alerting) -> Head {
     let failing = view.receivers.iter().filter(|(_, receiver)| receiver.last_error.is_some());
     let failing: Vec<_> = failing.map(|(_, receiver)| receiver.name.as_str()).collect();
     let (tone, sentence, more) = if view.receivers.is_empty() {
-        (Tone::Finding, "There is no receiver, so alerts reach nobody.".to_owned(), holds)
+        (Tone::Finding, "There is no receiver, so no alert is delivered.".to_owned(), holds)
     } else if failing.is_empty() {
         (Tone::Fine, "Alerting".to_owned(), holds)
     } else {

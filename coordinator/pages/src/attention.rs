@@ -168,7 +168,7 @@ impl<'a> Handling<'a> {
     pub(crate) fn sentence(&self, now: Now<'_>) -> Markup {
         let held = html! {
             @if let Some(Hold { what, until: Some(until) }) = self.held_by.first() {
-                " Until " (moment(*until, now)) " it is held back by " (text(what)) "."
+                " Until " (moment(*until, now)) " it is suppressed by " (text(what)) "."
             }
         };
         if let Some(Acknowledged { by, at, .. }) = self.acknowledged {
@@ -176,7 +176,7 @@ impl<'a> Handling<'a> {
         }
         match self.held_by.first() {
             _ if self.is_accepted() => html! { "Nobody has acknowledged it." (held) },
-            Some(hold) => html! { "Notifications are held back by " (text(&hold.what)) "." },
+            Some(hold) => html! { "Notifications are suppressed by " (text(&hold.what)) "." },
             None if self.has_ended_untold() => html! { "No receiver was notified." },
             None if self.receivers.is_empty() => html! { "No receiver gets it." },
             None => html! { "No receiver has been notified yet." },

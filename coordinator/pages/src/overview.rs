@@ -236,7 +236,7 @@ fn more(site: &Site, view: &Overview, found: &Findings<'_>) -> Markup {
     html! {
         @if site.status.checks.blind > 0 {
             @if let Some(at) = site.status.checks.blind_since {
-                "Checks have been blind since " (moment(at, now)) ". "
+                "Checks have had no data since " (moment(at, now)) ". "
             }
         } @else if found.urgent.iter().any(|firing| firing.condition() != Condition::Recovered) {
             @if others > 0 {

@@ -71,8 +71,9 @@ fn probes(report: &UptimeReport) -> Markup {
                 @if report.items.len() > PROBES_SHOWN {
                     "These are the first " (thousands(PROBES_SHOWN as u64)) "; the CSV has all. "
                 }
-                "Uptime leaves out time without results, and failures that a maintenance excuses. "
-                "A failure of some zones or targets costs their share of the time."
+                "Uptime omits time without results, "
+                "and failures that a maintenance window excludes. "
+                "A failure of some zones or targets counts in proportion."
             }
         }
     }

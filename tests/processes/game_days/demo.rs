@@ -102,7 +102,7 @@ fn demo_runs_a_game_day_and_remembers_it() {
         "verified",
         "RECOVERED",
         "RESOLVED",
-        "theory 8.6 s",
+        "predicted 8.6 s",
         "PASSED",
     ] {
         assert!(day.out.contains(words), "{words:?} is not in {}", day.out);

@@ -109,7 +109,7 @@ impl System {
         );
         assert!(fault["detail"].as_str().is_some_and(|d| d.ends_with(how)), "{fault}");
         let reason = status["reason"].as_str().unwrap_or_default();
-        assert!(reason.starts_with("proxy.reset on p1 was in force for "), "{reason}");
+        assert!(reason.starts_with("proxy.reset on p1 was active for "), "{reason}");
         assert!(status["testedPpm"].as_u64().is_some_and(|ppm| ppm < 1_000_000), "{status}");
         assert_eq!(self.client().run(&["gameday", "report", "outage-1"]).code, 5);
     }

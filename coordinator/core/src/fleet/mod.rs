@@ -213,7 +213,7 @@ pub(crate) fn remove(state: &mut State, name: &str) -> Result<(), Refused> {
     if prober.alive {
         return Err(refused(
             RefusalCode::Invalid,
-            format!("prober {name:?} is alive: stop it first, otherwise it joins again at once"),
+            format!("prober {name:?} is alive: stop it first, otherwise it rejoins immediately"),
         ));
     }
     // An assignment that just started, or has rows ahead of log time, ends a moment in the future.

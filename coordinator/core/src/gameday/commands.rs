@@ -79,7 +79,7 @@ pub(super) fn describe_unreported(fault: &FaultRecord) -> String {
     if undo.is_empty() {
         return format!("{who} stopped reporting");
     }
-    format!("{who} stopped reporting, so the fault may still be in force: {advice}")
+    format!("{who} stopped reporting, so the fault may still be active: {advice}")
 }
 
 /// The entry in the timeline for a report about a command. `event` is that of any other fault.

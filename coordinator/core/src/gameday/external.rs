@@ -157,5 +157,7 @@ pub(super) fn told_note(plan: &GameDayPlan, alert: &str) -> Option<String> {
 /// Says why a source told nobody of an alert that fired. `None` for an alert of Probity.
 pub(super) fn why_untold(plan: &GameDayPlan, alert: &str) -> Option<String> {
     footprint::external(&plan.alert_sources, alert)?;
-    Some(format!("{alert} fired, but nobody was told: Alertmanager silenced or inhibited it"))
+    Some(format!(
+        "{alert} fired, but no receiver was notified: Alertmanager silenced or inhibited it"
+    ))
 }

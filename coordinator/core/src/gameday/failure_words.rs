@@ -78,7 +78,7 @@ fn describe(m: &Measured) -> String {
 }
 
 /// The note of a line whose outage only the undo has ended.
-pub(super) const NOT_BACK: &str = "not back while the fault was in force";
+pub(super) const NOT_BACK: &str = "not back while the fault was active";
 /// The note of a recovery that could not be measured.
 pub(super) const NO_OUTAGE: &str = "there was no lasting outage to end";
 /// The same for the resolution of an alert.

@@ -71,7 +71,7 @@ fn describe_early_end(fault: &FaultRecord) -> String {
     let (held, planned) = (u128::from(fault.in_force_us), u128::from(fault.hold_us.max(1)));
     let percent = ((held * 100 + planned / 2) / planned).min(99);
     format!(
-        "{kind} on {} was in force for {} of {} ({percent}%): {}",
+        "{kind} on {} was active for {} of {} ({percent}%): {}",
         fault.prober,
         time(fault.in_force_us),
         time(fault.hold_us),

@@ -38,7 +38,7 @@ impl Stage {
         }
         if let Some(fault) = faults.iter().find(|f| f.state() == FaultState::Refused) {
             let (kind, prober) = (faults::kind_of(fault), &fault.prober);
-            let reason = format!("fault {kind} refused by {prober}: {}", fault.detail);
+            let reason = format!("fault {kind} rejected by {prober}: {}", fault.detail);
             return Stage::Refused { reason };
         }
         if faults.iter().any(|f| f.active_at_us == 0) {

@@ -83,9 +83,9 @@ fn head(site: &Site, all: &[Object<Drill>]) -> Head {
     } else if let open @ 1.. = shown - paged - accepted {
         (Tone::Finding, format!("It is unknown whether {open} of {failures} {would}."))
     } else if accepted > 0 {
-        (Tone::Fine, format!("{paged} of {failures} {would} somebody, and the rest is accepted."))
+        (Tone::Fine, format!("{paged} of {failures} {would}, and the rest is accepted."))
     } else {
-        (Tone::Fine, format!("All {failures} {would} somebody."))
+        (Tone::Fine, format!("All {failures} {would}."))
     };
     let mut head = Head::new(Section::Drills, tone, "drills", sentence);
     let is_covered = |drill: &&Drill| drill.count(&DrillOutcome::Paged) == drill.shown().max(1);

@@ -57,7 +57,7 @@ pub(super) fn pause_dialog(may: &Permissions, probe: &Metadata) -> Markup {
             div #pause popover {
                 form.fields data-post="/api/v1/maintenance-starts" data-result="not-paused"
                     method="post" {
-                    p { "A paused probe does not run or notify. It goes on by itself." }
+                    p { "A paused probe does not run or notify. It resumes automatically." }
                     input type="hidden" name="namespace" value=(probe.namespace);
                     input type="hidden" name="selector" value=(probe.name);
                     input type="checkbox" hidden checked name="pauseProbing";

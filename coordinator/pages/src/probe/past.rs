@@ -204,7 +204,7 @@ pub(super) fn zone_counts(history: &History) -> Markup {
                     }
                 }
             }
-            p.note { "Uptime leaves out missed runs, and bad runs that a maintenance excuses." }
+            p.note { "Uptime omits missed runs, and bad runs that a maintenance window excludes." }
         }
     }
 }

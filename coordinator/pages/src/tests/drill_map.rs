@@ -20,8 +20,8 @@ fn page(site: &Site, items: &[Value]) -> String {
 #[test]
 fn headline_claims_a_page_only_with_present_evidence() {
     for (outcomes, outdated, sentence) in [
-        (["paged", "paged"], false, "All 2 failures would page somebody."),
-        (["paged", "paged"], true, "All 2 failures would have paged somebody."),
+        (["paged", "paged"], false, "All 2 failures would page."),
+        (["paged", "paged"], true, "All 2 failures would have paged."),
         (["gap", "not_shown"], false, "1 of 1 failure would page nobody."),
         (["paged", "unknown"], false, "It is unknown whether 1 of 2 failures would page."),
         (["not_shown", "not_shown"], false, "No failure could be shown."),

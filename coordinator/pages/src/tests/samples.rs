@@ -238,7 +238,7 @@ pub(super) fn game_day() -> Value {
         "reason": "too late", "startedAt": BEGAN, "endedAt": NOW,
         "timeline": [event(1.0, "injected"), event(2.0, "first_bad"), event(9.0, "delivered")],
         "measured": [{"what": "paged", "withinSeconds": 5.0, "measuredSeconds": 8.0, "ok": false,
-                      "text": "", "limit": "", "note": "theory 8.6 s"}],
+                      "text": "", "limit": "", "note": "predicted 8.6 s"}],
         "faults": [{"kind": "proxy.reset", "prober": "fra-1", "activeAt": BEGAN}],
         "lanes": [
             {"subject": "shop-http", "runs": [{

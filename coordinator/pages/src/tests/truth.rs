@@ -307,7 +307,7 @@ fn overview_shows_how_the_new_outage_of_an_old_alert_is_handled() {
     new["status"]["receivers"] = json!([{"receiver": "oncall", "suppressed": true}]);
     new["status"]["heldBy"] = json!([{"what": "maintenance db"}]);
     let held = words(&overview(&site(), &view(&[UP, (1, "down")], &[&old, &new])));
-    assert!(held.contains("Notifications are held back by maintenance db."), "{held}");
+    assert!(held.contains("Notifications are suppressed by maintenance db."), "{held}");
 
     let unsent = json!([{"receiver": "oncall", "suppressed": true, "resolved": true}]);
     for (receivers, expected) in [

@@ -93,7 +93,7 @@ pub(crate) fn add(
 pub(crate) fn end(state: &mut State, command: &Command, op: &EndSilence) -> Result<(), Refused> {
     let Some(silence) = state.silences.remove(&path_key([&op.namespace, &op.id])) else {
         let message = format!(
-            "no silence {:?} is in force in namespace {} (`probity get silences` lists them)",
+            "no silence {:?} is active in namespace {} (`probity get silences` lists them)",
             op.id, op.namespace
         );
         return Err(refused(RefusalCode::NotFound, message));

@@ -212,10 +212,7 @@ impl Case<'_> {
         } else if faults.any(|fault| commands::is_too_short(fault, self.step_us()))
             && !self.was(Reading::Bad)
         {
-            Some(format!(
-                "step {} was in force for less than an interval of {name}",
-                self.clock.name
-            ))
+            Some(format!("step {} was active for less than an interval of {name}", self.clock.name))
         } else if self.was(Reading::Unknown) {
             Some(format!("{name} had no data for a part of step {}", self.clock.name))
         } else if !self.is_reported(self.clock.undone.at_us) {

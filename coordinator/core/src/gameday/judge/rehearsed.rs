@@ -23,7 +23,7 @@ pub(super) fn suppressed(case: &Case<'_>) -> Option<String> {
     episodes(case).find_map(|episode| {
         let row = case.state.outbox.prefix(&pair_prefix(&episode.id)).next()?;
         matches!(holds::of_episode(case.state, episode)[..], [holds::Hold::GameDay(_)])
-            .then(|| format!("suppressed, so {} was not told", row.receiver))
+            .then(|| format!("suppressed, so {} was not notified", row.receiver))
     })
 }
 

@@ -31,7 +31,7 @@ pub(super) fn sample(case: &Case<'_>) -> String {
     let good =
         case.clock.entries.clone().map(|entry| case.errors_in(entry)).map(|(bad, all)| all - bad);
     let percent = 300u64.div_ceil(good.min().unwrap_or(0).max(3));
-    format!("{}; they can miss an error rate of {percent}%", counts(case))
+    format!("{}; error rates up to {percent}% may go undetected", counts(case))
 }
 
 /// Judges `maxErrors` beside `outageAtMost`.

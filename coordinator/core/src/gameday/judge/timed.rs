@@ -285,7 +285,7 @@ fn why_not_paged(case: &Case<'_>) -> String {
             && e.source().alert_name(&e.rule) == alert
     });
     if let Some(hold) = episode.and_then(|e| holds::of_episode(state, e).into_iter().next()) {
-        return format!("{alert} fired, but was held back: {hold}");
+        return format!("{alert} fired, but was suppressed: {hold}");
     }
     match reach::obstacle_of(state, namespace, alert) {
         Some(obstacle) => format!("{alert} fired, but no receiver accepted it: {obstacle}"),
@@ -311,6 +311,6 @@ pub(crate) fn predicted_us(state: &State, namespace: &str, alert: &str) -> Optio
 
 /// That time as a note, such as "theory 8.6 s".
 pub(crate) fn predicted_note(state: &State, namespace: &str, alert: &str) -> String {
-    let tenths = |us: u64| format!("theory {}.{} s", us / 1_000_000, us / 100_000 % 10);
+    let tenths = |us: u64| format!("predicted {}.{} s", us / 1_000_000, us / 100_000 % 10);
     predicted_us(state, namespace, alert).map_or_else(String::new, tenths)
 }
