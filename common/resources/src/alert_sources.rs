@@ -28,24 +28,24 @@ pub(super) fn sources() -> Type<Vec<ExternalSource>> {
     list_of(0..=SOURCES_MAX, "sources", object(source))
 }
 
-fn source(f: SourceFields, _: &mut Mistakes) -> ExternalSource {
+fn source(f: SourceFields, _: &mut ValidationErrors) -> ExternalSource {
     ExternalSource { name: f.name, alertmanager: f.alertmanager, match_labels: f.match_labels }
 }
 
 /// Checks the sources against each other, and against the alerts that the scenario names.
-pub(super) fn check(spec: &ScenarioSpec, here: &Here, mistakes: &mut Mistakes) {
+pub(super) fn check(spec: &ScenarioSpec, here: &Here, errors: &mut ValidationErrors) {
     for (i, ExternalSource { name, .. }) in spec.alert_sources.iter().enumerate() {
         let key = "alertSources";
         let alerts = footprint::alerts_in(name, &spec.expect, [&spec.steady_state, &spec.abort_if]);
         let hint = format!("write alert: {name}/ALERTNAME in expect, abortIf or steadyState");
         if spec.alert_sources[..i].iter().any(|earlier| earlier.name == *name) {
-            here.mistake(mistakes, key, format!("two sources are named {name:?}"), "");
+            here.reject(errors, key, format!("two sources are named {name:?}"), "");
         } else if alerts.contains("") {
-            here.mistake(mistakes, key, format!("the alert \"{name}/\" has no name"), hint);
+            here.reject(errors, key, format!("the alert \"{name}/\" has no name"), hint);
         } else if alerts.iter().map(|alert| alert.len()).sum::<usize>() > NAMES_BYTES_MAX {
             let message =
                 format!("the alert names of {name} have more than {NAMES_BYTES_MAX} bytes");
-            here.mistake(mistakes, key, message, "name fewer alerts");
+            here.reject(errors, key, message, "name fewer alerts");
         }
     }
 }

@@ -48,16 +48,16 @@ pub(super) fn policy_spec() -> Type<BurnRatePolicySpec> {
     object(policy)
 }
 
-fn policy(f: PolicyFields, mistakes: &mut Mistakes) -> BurnRatePolicySpec {
+fn policy(f: PolicyFields, errors: &mut ValidationErrors) -> BurnRatePolicySpec {
     let mut rules: Vec<BurnRateRule> = Vec::new();
     for written in &f.rules {
         if rules.iter().any(|rule| rule.name == written.name) {
             let message = format!("rule {:?} is given twice", written.name);
-            written.here.mistake(mistakes, "name", message, "");
+            written.here.reject(errors, "name", message, "");
         }
-        rules.extend(rule(written, mistakes));
+        rules.extend(rule(written, errors));
     }
-    check_labels(&f.labels, &f.here, mistakes);
+    check_labels(&f.labels, &f.here, errors);
     BurnRatePolicySpec {
         rules,
         evidence: f.evidence,
@@ -67,19 +67,19 @@ fn policy(f: PolicyFields, mistakes: &mut Mistakes) -> BurnRatePolicySpec {
     }
 }
 
-fn check_labels(labels: &BTreeMap<String, String>, here: &Here, mistakes: &mut Mistakes) {
+fn check_labels(labels: &BTreeMap<String, String>, here: &Here, errors: &mut ValidationErrors) {
     for own in ["alertname", "severity", "namespace", "service", "slo", "rule"] {
         if labels.contains_key(own) {
             let message = format!("label {own:?} is set by Probity");
-            here.mistake(mistakes, "labels", message, "choose another name");
+            here.reject(errors, "labels", message, "choose another name");
         }
     }
 }
 
-pub(super) fn check_rule_name(name: &str, here: &Here, mistakes: &mut Mistakes) {
+pub(super) fn check_rule_name(name: &str, here: &Here, errors: &mut ValidationErrors) {
     if name == "no-data" {
         let message = "the name no-data is reserved for the missing-data rule";
-        here.mistake(mistakes, "", message, "choose another name");
+        here.reject(errors, "", message, "choose another name");
     }
 }
 
@@ -104,7 +104,7 @@ fields! {
     }
 }
 
-fn no_data(f: NoDataFields, _: &mut Mistakes) -> NoDataRule {
+fn no_data(f: NoDataFields, _: &mut ValidationErrors) -> NoDataRule {
     NoDataRule {
         severity_text: f.severity,
         missing_ppm: f.missing_percent * 10_000,
@@ -134,20 +134,20 @@ fields! {
     }
 }
 
-fn rule(f: &RuleFields, mistakes: &mut Mistakes) -> Option<BurnRateRule> {
+fn rule(f: &RuleFields, errors: &mut ValidationErrors) -> Option<BurnRateRule> {
     let (burn_rate_milli, long_us, short_us) = (f.burn_rate?, f.long?, f.short?);
-    check_rule_name(&f.name, &f.here, mistakes);
-    check_labels(&f.labels, &f.here, mistakes);
+    check_rule_name(&f.name, &f.here, errors);
+    check_labels(&f.labels, &f.here, errors);
     if burn_rate_milli == 0 {
-        f.here.mistake(mistakes, "", "a burn rate of 0 always fires", "expected for example 14.4");
+        f.here.reject(errors, "", "a burn rate of 0 always fires", "expected for example 14.4");
     }
     if short_us < SHORT_MIN_US || short_us >= long_us {
         let message = "the short window must be at least 1.2s and shorter than the long one";
-        f.here.mistake(mistakes, "short", message, "a twelfth of the long window is usual");
+        f.here.reject(errors, "short", message, "a twelfth of the long window is usual");
     } else if long_us / (short_us / 12) > BUCKETS_MAX {
         let message = "the short window is too short relative to the long window";
         let hint = format!("at least {}", units::format_duration(long_us / BUCKETS_MAX * 12));
-        f.here.mistake(mistakes, "short", message, hint);
+        f.here.reject(errors, "short", message, hint);
     }
     Some(BurnRateRule {
         name: f.name.clone(),

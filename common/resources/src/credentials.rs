@@ -17,11 +17,11 @@ fields! {
 
 /// `{secretRef: NAME}`, as the name.
 pub(crate) fn secret() -> Type<String> {
-    object(|f: SecretFields, _| f.secret_ref).guard(|at, mistakes| {
+    object(|f: SecretFields, _| f.secret_ref).guard(|at, errors| {
         if !at.is_mapping() {
             let hint =
                 "write {secretRef: NAME}, and put the value into the file NAME in secretsDir";
-            at.mistake(mistakes, format!("is {}, expected a mapping", at.node.what()), hint);
+            at.reject(errors, format!("is {}, expected a mapping", at.node.what()), hint);
         }
         at.is_mapping()
     })

@@ -148,11 +148,11 @@ fields! {
     struct ProbeMetadataFields {
         usual: MetadataFields = inline(as_written::<MetadataFields>),
         /// A name for people, in any script. Unlike name, it can change without a loss of history.
-        _display_name: String = text_like("Acme Shop").then(|text, at, mistakes| {
+        _display_name: String = text_like("Acme Shop").then(|text, at, errors| {
             let max = names::DISPLAY_NAME_CHARS_MAX;
             if text.chars().count() > max || text.contains(char::is_control) {
                 let hint = format!("expected one line of at most {max} characters");
-                at.mistake(mistakes, "is not a short line", hint);
+                at.reject(errors, "is not a short line", hint);
             }
             Some(text)
         }),
@@ -180,13 +180,13 @@ fn metadata(
     f: SharedFields,
     labels: Texts,
     annotations: Texts,
-    mistakes: &mut Mistakes,
+    errors: &mut ValidationErrors,
 ) -> Metadata {
     for (label, value) in &labels {
         let (bytes, max) = (value.len(), names::LABEL_BYTES_MAX);
         if bytes > max {
             let message = format!("the value has {bytes} bytes: expected at most {max}");
-            f.here.mistake(mistakes, &format!("labels.{label}"), message, "");
+            f.here.reject(errors, &format!("labels.{label}"), message, "");
         }
     }
     Metadata { name, namespace: f.namespace, labels, annotations }

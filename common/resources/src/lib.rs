@@ -16,6 +16,7 @@ mod credentials;
 mod define;
 pub mod discovery;
 mod docs;
+mod errors;
 mod greetings;
 pub mod import;
 mod inventory;
@@ -25,7 +26,6 @@ mod made_nodes;
 mod maintenance;
 pub mod manifests;
 mod message_budget;
-mod mistakes;
 pub mod oddity;
 mod openslo;
 pub mod owned_slo;
@@ -81,8 +81,8 @@ use probity_proto::v1::Resource;
 use probity_proto::v1::resource::Spec;
 use probity_proto::{OPENSLO_VERSION, ResourceKind, key, names};
 
+use errors::ValidationErrors;
 use manifests::Manifests;
-use mistakes::Mistakes;
 use openslo::group_by;
 use parameters::{Given, Parameters};
 use probe::target_references;
@@ -121,7 +121,7 @@ impl ParsedResource {
         self.tree.place_of(path) != self.tree.place_of(parent)
     }
 
-    /// Creates a problem for a mistake that was found after parsing. The problem gets the line and
+    /// Creates a problem for an error that was found after parsing. The problem gets the line and
     /// column of the field at `path`.
     pub fn problem(
         &self,
@@ -251,19 +251,19 @@ fn parse_files<'f>(
     mut reader: Reader<'f>,
 ) -> Parsed {
     for file in files {
-        reader.mistakes.begin(&file.name);
+        reader.errors.begin(&file.name);
         match tree::parse(&file.text, &mut reader.room) {
             Ok(documents) => {
                 documents.iter().for_each(|d| reader.document_or_list(file, d, default_namespace));
             }
-            Err(broken) => reader.mistakes.broken(broken),
+            Err(broken) => reader.errors.broken(broken),
         }
     }
     reader.add_owned_slos();
-    let warnings = std::mem::take(&mut reader.mistakes.warnings);
+    let warnings = std::mem::take(&mut reader.errors.warnings);
     Parsed {
         resources: reader.resources,
-        problems: reader.mistakes.into_problems(),
+        problems: reader.errors.into_problems(),
         warnings,
         parameters: reader.parameters.used,
         experiments: reader.manifests.map(|manifests| manifests.experiments),
@@ -280,7 +280,7 @@ struct Reader<'f> {
     resources: Vec<ParsedResource>,
     /// The SLOs that the probes so far ask for.
     owned_slos: Vec<ParsedResource>,
-    mistakes: Mistakes,
+    errors: ValidationErrors,
     parameters: Parameters<'f>,
     manifests: Option<Manifests>,
 }
@@ -300,37 +300,37 @@ impl<'f> Reader<'f> {
     }
 
     fn document(&mut self, file: &'f SourceFile, tree: Node, default_namespace: &str) {
-        let mistakes = &mut self.mistakes;
-        mistakes.begin(&file.name);
+        let errors = &mut self.errors;
+        errors.begin(&file.name);
         self.documents += 1;
         if self.documents > DOCUMENTS_MAX {
             let message = format!("more than {DOCUMENTS_MAX} documents in one apply");
-            return mistakes.add("", (tree.line, tree.column), message, "apply fewer at a time");
+            return errors.add("", (tree.line, tree.column), message, "apply fewer at a time");
         }
         let converted = match &mut self.manifests {
-            Some(manifests) => manifests.convert(tree, mistakes),
+            Some(manifests) => manifests.convert(tree, errors),
             None => Some(tree),
         };
         let Some(tree) = converted else { return };
-        let Some(tree) = self.parameters.prepare(tree, mistakes) else { return };
-        let Some(resource) = read(&tree, default_namespace, &mut self.parameters, mistakes) else {
+        let Some(tree) = self.parameters.prepare(tree, errors) else { return };
+        let Some(resource) = read(&tree, default_namespace, &mut self.parameters, errors) else {
             return;
         };
         if let Some(manifests) = &self.manifests {
-            manifests.confine(&resource, &tree, mistakes);
+            manifests.confine(&resource, &tree, errors);
         }
         let key = key::joined(&[&resource.kind, &resource.namespace, &resource.name]);
         if let Some((first_file, first_line)) = self.places.insert(key, (&file.name, tree.line)) {
-            mistakes.add(
+            errors.add(
                 "metadata.name",
                 tree.place_of("metadata.name"),
                 format!("{} {:?} is given twice", resource.kind, resource.name),
                 format!("first at {first_file}:{first_line}"),
             );
         }
-        if mistakes.is_empty() {
+        if errors.is_empty() {
             let parsed = ParsedResource { resource, file: file.name.clone(), tree };
-            if let Some(percent) = mistakes.owned_slo.take() {
+            if let Some(percent) = errors.owned_slo.take() {
                 self.read_owned_slo(&parsed, &percent);
             }
             self.resources.push(parsed);
@@ -342,13 +342,13 @@ impl<'f> Reader<'f> {
         if probe.resource.name.len() > owned_slo::PROBE_NAME_BYTES_MAX {
             let message = "the name of the probe is too long for the name of its SLO";
             let hint = format!("expected at most {} characters", owned_slo::PROBE_NAME_BYTES_MAX);
-            return self.mistakes.add("spec.slo", place, message, hint);
+            return self.errors.add("spec.slo", place, message, hint);
         }
-        let policy = self.mistakes.owned_slo_policy.take();
+        let policy = self.errors.owned_slo_policy.take();
         let tree = owned_slo::document(&probe.resource, percent, policy.as_deref(), place);
-        self.mistakes.begin(&probe.file);
+        self.errors.begin(&probe.file);
         let namespace = &probe.resource.namespace;
-        if let Some(resource) = read(&tree, namespace, &mut self.parameters, &mut self.mistakes) {
+        if let Some(resource) = read(&tree, namespace, &mut self.parameters, &mut self.errors) {
             self.owned_slos.push(ParsedResource { resource, file: probe.file.clone(), tree });
         }
     }
@@ -364,8 +364,8 @@ impl<'f> Reader<'f> {
             if owned_slo::owner(resource).is_none() {
                 let message = format!("the slo of a probe also creates SLO {:?}", resource.name);
                 let place = tree.place_of("metadata.name");
-                self.mistakes.begin(file);
-                self.mistakes.add("metadata.name", place, message, "rename this one");
+                self.errors.begin(file);
+                self.errors.add("metadata.name", place, message, "rename this one");
             }
             false
         });
@@ -374,42 +374,42 @@ impl<'f> Reader<'f> {
 }
 
 /// Converts one YAML document to a resource. Returns `None` if the document does not state a known
-/// kind. After other mistakes, the resource is still returned, but the caller can only rely on its
+/// kind. After other errors, the resource is still returned, but the caller can only rely on its
 /// name.
 fn read(
     tree: &Node,
     default_namespace: &str,
     parameters: &mut Parameters<'_>,
-    mistakes: &mut Mistakes,
+    errors: &mut ValidationErrors,
 ) -> Option<Resource> {
-    let mut top = At { path: String::new(), node: tree }.fields(mistakes)?;
-    let api = top.need_text("apiVersion", mistakes);
-    let kind_at = top.required("kind", mistakes)?;
-    let kind = self::kind(&kind_at, mistakes)?;
+    let mut top = At { path: String::new(), node: tree }.fields(errors)?;
+    let api = top.need_text("apiVersion", errors);
+    let kind_at = top.required("kind", errors)?;
+    let kind = self::kind(&kind_at, errors)?;
     if api != kind.api_version() && !api.is_empty() {
         let message = format!("kind {kind} does not belong to {api:?}");
         let hint = format!("expected {}", kind.api_version());
-        mistakes.add("apiVersion", tree.place_of("apiVersion"), message, hint);
-        // Other versions of OpenSLO have other fields, each of which would be a further mistake.
+        errors.add("apiVersion", tree.place_of("apiVersion"), message, hint);
+        // Other versions of OpenSLO have other fields, each of which would be a further error.
         if api.starts_with("openslo/") && api != OPENSLO_VERSION {
             return None;
         }
     }
     let definition = kinds::definition(kind);
-    let metadata = top.required("metadata", mistakes).and_then(|at| {
-        let metadata = definition.metadata.read(&at, mistakes)?;
-        Some((namespace(&metadata, default_namespace, &at, mistakes), metadata))
+    let metadata = top.required("metadata", errors).and_then(|at| {
+        let metadata = definition.metadata.read(&at, errors)?;
+        Some((namespace(&metadata, default_namespace, &at, errors), metadata))
     });
     let (namespace, metadata) = metadata.unwrap_or_default();
-    let spec = if definition.needs_spec { top.required("spec", mistakes) } else { top.get("spec") };
+    let spec = if definition.needs_spec { top.required("spec", errors) } else { top.get("spec") };
     top.ignore(SERVER_KEYS);
-    top.finish(mistakes);
+    top.finish(errors);
     let mut spec = match spec {
         Some(at) if parameters.skips(at.node, kind) => None,
         Some(at) if kind == ResourceKind::Probe => parameters
-            .fill(&at, mistakes)
-            .and_then(|node| definition.spec.read(&At { path: at.path, node: &node }, mistakes)),
-        Some(at) => definition.spec.read(&at, mistakes),
+            .fill(&at, errors)
+            .and_then(|node| definition.spec.read(&At { path: at.path, node: &node }, errors)),
+        Some(at) => definition.spec.read(&at, errors),
         None if definition.needs_spec => None,
         None => Some(definition.spec.value_of("{}")),
     };
@@ -417,9 +417,9 @@ fn read(
         && let Err(message) = group_by::set(spec, labels)
     {
         let path = format!("metadata.annotations.{}", group_by::ANNOTATION);
-        mistakes.add(&path, tree.place_of(&path), message, "");
+        errors.add(&path, tree.place_of(&path), message, "");
     }
-    let document_json = stored_document::json(tree, &mistakes.readings);
+    let document_json = stored_document::json(tree, &errors.readings);
     let is_probe = kind == ResourceKind::Probe;
     Some(Resource {
         kind: kind.into(),
@@ -433,8 +433,8 @@ fn read(
     })
 }
 
-fn kind(at: &At<'_>, mistakes: &mut Mistakes) -> Option<ResourceKind> {
-    let name = at.text(mistakes)?;
+fn kind(at: &At<'_>, errors: &mut ValidationErrors) -> Option<ResourceKind> {
+    let name = at.text(errors)?;
     let kind = ResourceKind::from_name(&name);
     if kind.is_none() {
         let known = ResourceKind::ALL.map(ResourceKind::name);
@@ -442,7 +442,7 @@ fn kind(at: &At<'_>, mistakes: &mut Mistakes) -> Option<ResourceKind> {
             || format!("known: {}", known.join(", ")),
             |k| format!("did you mean {k:?}?"),
         );
-        at.mistake(mistakes, format!("unknown kind {name:?}"), hint);
+        at.reject(errors, format!("unknown kind {name:?}"), hint);
     }
     kind
 }
@@ -451,7 +451,7 @@ fn namespace(
     metadata: &kinds::Metadata,
     default: &str,
     at: &At<'_>,
-    mistakes: &mut Mistakes,
+    errors: &mut ValidationErrors,
 ) -> String {
     // OpenSLO documents have no namespace field, but can name a namespace in an annotation.
     let (text, hint) = match (&metadata.namespace, metadata.annotations.get("probity/namespace")) {
@@ -460,7 +460,7 @@ fn namespace(
         (None, None) => (default, "from the option -n, or the parameter namespace of a request"),
     };
     if let Err(message) = names::Name::check(text) {
-        mistakes.add("metadata.namespace", at.place(), message, hint);
+        errors.add("metadata.namespace", at.place(), message, hint);
     }
     text.to_owned()
 }

@@ -1,5 +1,5 @@
 //! Makes the YAML nodes that a short form stands for. They all have the place of the short form, so
-//! a mistake in them points at what the author wrote.
+//! an error in them points at what the author wrote.
 
 use probity_input::{Node, Place, Value};
 use serde_json::Value as Json;

@@ -41,27 +41,22 @@ pub(super) fn spec() -> Type<MaintenanceSpec> {
     object(maintenance)
 }
 
-fn maintenance(f: MaintenanceFields, mistakes: &mut Mistakes) -> MaintenanceSpec {
+fn maintenance(f: MaintenanceFields, errors: &mut ValidationErrors) -> MaintenanceSpec {
     if !(f.notifications || f.budget || f.probing) {
         let hint =
             "expected at least one of notifications: suppress, budget: exclude, probing: pause";
-        f.here.mistake(mistakes, "notifications", "this maintenance changes nothing", hint);
+        f.here.reject(errors, "notifications", "this maintenance changes nothing", hint);
     }
     if f.dependents && (f.probing || !f.notifications) {
         let problem =
             "dependents are suppressed only while a selected probe is down and suppressed";
         let hint = "expected probing: continue and notifications: suppress, or the dependents in \
                     the selector";
-        f.here.mistake(mistakes, "dependents", problem, hint);
+        f.here.reject(errors, "dependents", problem, hint);
     }
     let MaintenanceSpec { selector, names, targets, .. } = f.selector;
     if f.dependents && !targets.is_empty() {
-        f.here.mistake(
-            mistakes,
-            "dependents",
-            "no probe depends on single targets",
-            "leave it out",
-        );
+        f.here.reject(errors, "dependents", "no probe depends on single targets", "leave it out");
     }
     MaintenanceSpec {
         selector,
@@ -99,7 +94,7 @@ fields! {
     )]
 }
 
-fn selector(f: SelectorFields, _: &mut Mistakes) -> MaintenanceSpec {
+fn selector(f: SelectorFields, _: &mut ValidationErrors) -> MaintenanceSpec {
     let labels = Selector { match_labels: f.match_labels };
     let selector = Some(labels).filter(|labels| !labels.match_labels.is_empty());
     MaintenanceSpec { selector, names: f.names, targets: f.targets, ..MaintenanceSpec::default() }
@@ -135,7 +130,7 @@ fields! {
     ]
 }
 
-fn schedule(f: ScheduleFields, _: &mut Mistakes) -> MaintenanceSpec {
+fn schedule(f: ScheduleFields, _: &mut ValidationErrors) -> MaintenanceSpec {
     MaintenanceSpec {
         cron: f.cron,
         time_zone: f.time_zone,

@@ -18,11 +18,11 @@ fields! {
 }
 
 pub(super) fn budget() -> Type<MessageBudget> {
-    object(|f: BudgetFields, mistakes| {
+    object(|f: BudgetFields, errors| {
         let least = f.per.div_ceil(PAUSE_MAX_US);
         if (1..least).contains(&u64::from(f.messages)) {
             let hint = format!("expected at least {least} messages in this period");
-            f.here.mistake(mistakes, "messages", "a page could wait for over a minute", hint);
+            f.here.reject(errors, "messages", "a page could wait for over a minute", hint);
         }
         MessageBudget { messages: f.messages, per_us: f.per }
     })

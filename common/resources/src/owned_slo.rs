@@ -56,16 +56,16 @@ pub(crate) fn objective() -> Type<String> {
         below: Some(100),
         at_most: None,
     };
-    scalar(Shape::Text(shape), slo_percent).then(|percent, _, mistakes| {
-        mistakes.owned_slo = Some(percent.clone());
+    scalar(Shape::Text(shape), slo_percent).then(|percent, _, errors| {
+        errors.owned_slo = Some(percent.clone());
         Some(percent)
     })
 }
 
 /// The field `sloPolicy` of a probe.
 pub(crate) fn policy() -> Type<String> {
-    name().then(|policy, _, mistakes| {
-        mistakes.owned_slo_policy = Some(policy.clone());
+    name().then(|policy, _, errors| {
+        errors.owned_slo_policy = Some(policy.clone());
         Some(policy)
     })
 }

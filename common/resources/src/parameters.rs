@@ -115,8 +115,12 @@ impl<'v> Parameters<'v> {
         Parameters { given, ..Parameters::default() }
     }
 
-    /// Returns a document as it is stored, or `None` after a mistake.
-    pub(crate) fn prepare(&mut self, mut document: Node, mistakes: &mut Mistakes) -> Option<Node> {
+    /// Returns a document as it is stored, or `None` after an error.
+    pub(crate) fn prepare(
+        &mut self,
+        mut document: Node,
+        errors: &mut ValidationErrors,
+    ) -> Option<Node> {
         if let Given::ToStore(values) = self.given {
             for (name, value) in values {
                 document = with_default(document, name, value);
@@ -128,7 +132,7 @@ impl<'v> Parameters<'v> {
             needs_values: false,
         };
         let before = self.replaced;
-        let filled = self.fill_node(&At { path: String::new(), node: &document }, scope, mistakes);
+        let filled = self.fill_node(&At { path: String::new(), node: &document }, scope, errors);
         self.used.is_beyond_probes |= self.replaced > before;
         filled
     }
@@ -150,19 +154,19 @@ impl<'v> Parameters<'v> {
         }
     }
 
-    /// Returns the `spec` of a probe with its references replaced, or `None` after a mistake.
-    pub(crate) fn fill(&mut self, spec: &At<'_>, mistakes: &mut Mistakes) -> Option<Node> {
+    /// Returns the `spec` of a probe with its references replaced, or `None` after an error.
+    pub(crate) fn fill(&mut self, spec: &At<'_>, errors: &mut ValidationErrors) -> Option<Node> {
         let declared = spec.node.get(KEY);
         let needs_values = declared.is_some() || matches!(self.given, Given::ForOneRun(_));
         let scope = Scope { kind: Some(ResourceKind::Probe), declared, needs_values };
-        self.fill_node(spec, scope, mistakes)
+        self.fill_node(spec, scope, errors)
     }
 
     fn fill_node(
         &mut self,
         at: &At<'_>,
         scope: Scope<'_>,
-        mistakes: &mut Mistakes,
+        errors: &mut ValidationErrors,
     ) -> Option<Node> {
         if !has_reference(at.node) {
             return Some(at.node.clone());
@@ -170,7 +174,7 @@ impl<'v> Parameters<'v> {
         if let Value::Mapping(entries) = &*at.node.value {
             for (key, ..) in entries.iter().filter(|(key, ..)| key.contains(REFERENCE_START)) {
                 let message = format!("the key {key:?} stays as text");
-                self.warn(at, &message, "only a value can refer to a parameter", mistakes);
+                self.warn(at, &message, "only a value can refer to a parameter", errors);
             }
         }
         let mut is_complete = true;
@@ -179,7 +183,7 @@ impl<'v> Parameters<'v> {
             if is_filled_later || QUOTING_FIELDS.contains(&path.as_str()) {
                 return node.clone();
             }
-            let filled = self.fill_node(&At { path, node }, scope, mistakes);
+            let filled = self.fill_node(&At { path, node }, scope, errors);
             is_complete &= filled.is_some();
             filled.unwrap_or_else(|| node.clone())
         };
@@ -197,7 +201,7 @@ impl<'v> Parameters<'v> {
                 Value::Mapping(entries)
             }
             Value::Scalar(text, _) => {
-                let filled = self.fill_text(at, text, scope, mistakes)?;
+                let filled = self.fill_text(at, text, scope, errors)?;
                 if filled == *text {
                     return Some(at.node.clone());
                 }
@@ -212,7 +216,7 @@ impl<'v> Parameters<'v> {
         at: &At<'_>,
         text: &str,
         scope: Scope<'_>,
-        mistakes: &mut Mistakes,
+        errors: &mut ValidationErrors,
     ) -> Option<String> {
         let mut parts = text.split(REFERENCE_START);
         let mut filled = parts.next().unwrap_or_default().to_owned();
@@ -220,17 +224,17 @@ impl<'v> Parameters<'v> {
             let (name, after) = part.split_once(')').unwrap_or_default();
             match value_of(name, &at.path, self.given, scope) {
                 Ok(Some(value)) => {
-                    self.count(at, name, value, mistakes)?;
+                    self.count(at, name, value, errors)?;
                     filled.extend([value, after]);
                     continue;
                 }
                 Ok(None) => {}
                 Err((message, hint)) if scope.needs_values => {
-                    at.mistake(mistakes, message, hint);
+                    at.reject(errors, message, hint);
                     return None;
                 }
                 Err((message, hint)) => {
-                    self.warn(at, &format!("{message}, and stays as text"), &hint, mistakes);
+                    self.warn(at, &format!("{message}, and stays as text"), &hint, errors);
                 }
             }
             filled.extend([REFERENCE_START, part]);
@@ -238,23 +242,23 @@ impl<'v> Parameters<'v> {
         Some(filled)
     }
 
-    /// Records the use of a value. Returns `None` after a mistake.
+    /// Records the use of a value. Returns `None` after an error.
     fn count(
         &mut self,
         at: &At<'_>,
         name: &str,
         value: &str,
-        mistakes: &mut Mistakes,
+        errors: &mut ValidationErrors,
     ) -> Option<()> {
         if value.contains(REFERENCE_START) {
             let message = format!("the value of $(params.{name}) refers to a parameter");
-            at.mistake(mistakes, message, "write the whole value");
+            at.reject(errors, message, "write the whole value");
             return None;
         }
         self.added_bytes += value.len();
         if self.added_bytes > ADDED_BYTES_MAX {
             let message = format!("parameters add more than {} MiB", ADDED_BYTES_MAX >> 20);
-            at.mistake(mistakes, message, "use fewer references, or shorter values");
+            at.reject(errors, message, "use fewer references, or shorter values");
             return None;
         }
         self.replaced += 1;
@@ -262,10 +266,10 @@ impl<'v> Parameters<'v> {
         Some(())
     }
 
-    fn warn(&mut self, at: &At<'_>, message: &str, hint: &str, mistakes: &mut Mistakes) {
-        mistakes.warn(&at.path, at.place(), message, hint);
+    fn warn(&mut self, at: &At<'_>, message: &str, hint: &str, errors: &mut ValidationErrors) {
+        errors.warn(&at.path, at.place(), message, hint);
         self.used.first_unfilled.get_or_insert_with(|| {
-            mistakes.problem(&at.path, at.place(), message.to_owned(), hint.to_owned())
+            errors.problem(&at.path, at.place(), message.to_owned(), hint.to_owned())
         });
     }
 }

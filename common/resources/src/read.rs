@@ -1,5 +1,5 @@
-//! Reads the fields of a YAML tree. Each mistake is collected with its path and position, and
-//! reading continues, so that all mistakes are reported at once.
+//! Reads the fields of a YAML tree. Each error is collected with its path and position, and
+//! reading continues, so that all errors are reported at once.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -8,7 +8,7 @@ use probity_input::{Node, Place, Value, scalar};
 use probity_proto::names::{LABELS_MAX, Name};
 use smallvec::SmallVec;
 
-use super::mistakes::Mistakes;
+use super::errors::ValidationErrors;
 use super::stored_document::{Reading, respelled_number};
 
 /// Limit for the number of entries in a YAML mapping such as labels, headers or parameters. A
@@ -56,14 +56,14 @@ pub(super) struct At<'t> {
 }
 
 impl<'t> At<'t> {
-    /// Reports a mistake in this value.
-    pub(super) fn mistake(
+    /// Reports an error in this value.
+    pub(super) fn reject(
         &self,
-        mistakes: &mut Mistakes,
+        errors: &mut ValidationErrors,
         message: impl Into<String>,
         hint: impl Into<String>,
     ) {
-        mistakes.add(&self.path, self.place(), message, hint);
+        errors.add(&self.path, self.place(), message, hint);
     }
 
     /// The path and the position of the value at `below`, such as `tls.ca`. If that value is
@@ -81,12 +81,12 @@ impl<'t> At<'t> {
     pub(super) fn entries_up_to(
         &self,
         max: usize,
-        mistakes: &mut Mistakes,
+        errors: &mut ValidationErrors,
     ) -> Option<Vec<(&'t str, At<'t>)>> {
-        let fields = self.fields(mistakes)?;
+        let fields = self.fields(errors)?;
         let count = fields.entries.len();
         if count > max {
-            self.mistake(mistakes, format!("has {count} entries: expected at most {max}"), "");
+            self.reject(errors, format!("has {count} entries: expected at most {max}"), "");
             return None;
         }
         let entries = fields.entries.iter();
@@ -105,43 +105,43 @@ impl<'t> At<'t> {
         matches!(&*self.node.value, Value::Mapping(_))
     }
 
-    /// The text of a scalar, or `None` for a list or mapping. It reports no mistake, so use it for
+    /// The text of a scalar, or `None` for a list or mapping. It reports no error, so use it for
     /// fields that also accept lists or mappings.
     pub(super) fn scalar(&self) -> Option<&'t str> {
         self.node.text()
     }
 
-    pub(super) fn text(&self, mistakes: &mut Mistakes) -> Option<String> {
-        self.required_scalar(mistakes).map(str::to_owned)
+    pub(super) fn text(&self, errors: &mut ValidationErrors) -> Option<String> {
+        self.required_scalar(errors).map(str::to_owned)
     }
 
-    fn required_scalar(&self, mistakes: &mut Mistakes) -> Option<&'t str> {
+    fn required_scalar(&self, errors: &mut ValidationErrors) -> Option<&'t str> {
         let text = self.scalar();
         if text.is_none() {
             let message = format!("is {}, expected text", self.node.what());
-            mistakes.add(&self.path, self.place(), message, "");
+            errors.add(&self.path, self.place(), message, "");
         }
         // `Origin: null` is a real header, so in a resource the word is not an empty text.
         if self.node.unquoted() == Some("null") {
-            if mistakes.null_is_empty {
+            if errors.null_is_empty {
                 return Some("");
             }
             let hint = r#"write "null" for this text, or "" for an empty one"#;
-            mistakes.warn(&self.path, self.place(), r#"null is read as the text "null""#, hint);
+            errors.warn(&self.path, self.place(), r#"null is read as the text "null""#, hint);
         }
         if self.node.is_null() {
-            mistakes.readings.insert(self.path.clone(), Reading::Text);
+            errors.readings.insert(self.path.clone(), Reading::Text);
         }
         text
     }
 
     /// Reads any value, as JSON.
-    pub(super) fn json(&self, mistakes: &mut Mistakes) -> serde_json::Value {
-        mistakes.readings.insert(self.path.clone(), Reading::Json);
+    pub(super) fn json(&self, errors: &mut ValidationErrors) -> serde_json::Value {
+        errors.readings.insert(self.path.clone(), Reading::Json);
         self.node.json()
     }
 
-    pub(super) fn fields(&self, mistakes: &mut Mistakes) -> Option<Fields<'t>> {
+    pub(super) fn fields(&self, errors: &mut ValidationErrors) -> Option<Fields<'t>> {
         match &*self.node.value {
             Value::Mapping(entries) => Some(Fields {
                 path: self.path.clone(),
@@ -152,7 +152,7 @@ impl<'t> At<'t> {
                 ignored: &[],
             }),
             _ => {
-                mistakes.add(
+                errors.add(
                     &self.path,
                     self.place(),
                     format!("is {}, expected a mapping", self.node.what()),
@@ -169,22 +169,22 @@ impl<'t> At<'t> {
         &self,
         max: usize,
         what: &str,
-        mistakes: &mut Mistakes,
+        errors: &mut ValidationErrors,
     ) -> Vec<At<'t>> {
         if let Value::Sequence(items) = &*self.node.value
             && items.len() > max
         {
             let message = format!("{} {what} are given", items.len());
-            mistakes.add(&self.path, self.place(), message, format!("expected at most {max}"));
+            errors.add(&self.path, self.place(), message, format!("expected at most {max}"));
         }
-        let mut items = self.items(mistakes);
+        let mut items = self.items(errors);
         items.truncate(max);
         items
     }
 
-    pub(super) fn items(&self, mistakes: &mut Mistakes) -> Vec<At<'t>> {
+    pub(super) fn items(&self, errors: &mut ValidationErrors) -> Vec<At<'t>> {
         let nodes = self.node.items().unwrap_or_else(|message| {
-            mistakes.add(&self.path, self.place(), message, "");
+            errors.add(&self.path, self.place(), message, "");
             &[]
         });
         let is_list = matches!(&*self.node.value, Value::Sequence(_));
@@ -192,12 +192,7 @@ impl<'t> At<'t> {
         for (i, node) in nodes.iter().enumerate() {
             let path = if is_list { format!("{}[{i}]", self.path) } else { self.path.clone() };
             if node.is_blank() {
-                mistakes.add(
-                    &path,
-                    node.place(),
-                    "is empty",
-                    "give the item a value, or remove it",
-                );
+                errors.add(&path, node.place(), "is empty", "give the item a value, or remove it");
             } else {
                 items.push(At { path, node });
             }
@@ -206,30 +201,30 @@ impl<'t> At<'t> {
     }
 
     /// Reads a boolean.
-    pub(super) fn flag(&self, mistakes: &mut Mistakes) -> Option<bool> {
-        let flag = self.parsed(mistakes, scalar::boolean)?;
-        mistakes.readings.insert(self.path.clone(), Reading::Boolean(flag));
+    pub(super) fn flag(&self, errors: &mut ValidationErrors) -> Option<bool> {
+        let flag = self.parsed(errors, scalar::boolean)?;
+        errors.readings.insert(self.path.clone(), Reading::Boolean(flag));
         Some(flag)
     }
 
     /// Reads a regular expression in the regex crate's syntax.
-    pub(super) fn regex(&self, mistakes: &mut Mistakes) -> Option<String> {
-        let text = self.required_scalar(mistakes)?;
-        let checked = mistakes.patterns.check(text, text).map(|()| text.to_owned());
-        checked.map_err(|message| mistakes.add(&self.path, self.place(), message, "")).ok()
+    pub(super) fn regex(&self, errors: &mut ValidationErrors) -> Option<String> {
+        let text = self.required_scalar(errors)?;
+        let checked = errors.patterns.check(text, text).map(|()| text.to_owned());
+        checked.map_err(|message| errors.add(&self.path, self.place(), message, "")).ok()
     }
 
     pub(super) fn parsed<T: PartialEq>(
         &self,
-        mistakes: &mut Mistakes,
+        errors: &mut ValidationErrors,
         parse: impl Fn(&str) -> Result<T, String>,
     ) -> Option<T> {
-        let parsed = parse(self.required_scalar(mistakes)?);
+        let parsed = parse(self.required_scalar(errors)?);
         // `0.990` is stored as the number 0.99 only where both mean the same.
         if respelled_number(self.node).is_some_and(|number| parse(&number) == parsed) {
-            mistakes.readings.insert(self.path.clone(), Reading::Json);
+            errors.readings.insert(self.path.clone(), Reading::Json);
         }
-        parsed.map_err(|message| mistakes.add(&self.path, self.place(), message, "")).ok()
+        parsed.map_err(|message| errors.add(&self.path, self.place(), message, "")).ok()
     }
 }
 
@@ -257,11 +252,15 @@ impl<'t> Fields<'t> {
 
     /// Like [`Fields::get`], for a key that switches something on even if its mapping is empty.
     /// Warns if the key has no value, because it then counts as absent.
-    pub(super) fn switch(&mut self, key: &'static str, mistakes: &mut Mistakes) -> Option<At<'t>> {
+    pub(super) fn switch(
+        &mut self,
+        key: &'static str,
+        errors: &mut ValidationErrors,
+    ) -> Option<At<'t>> {
         let place = self.entries.iter().find(|(k, _, node)| k == key && node.is_null());
         if let Some((_, place, _)) = place {
             let hint = format!("write {key}: {{}} to use it, or remove the key");
-            mistakes.warn(&self.path_of(key), *place, "has no value, and is ignored", &hint);
+            errors.warn(&self.path_of(key), *place, "has no value, and is ignored", &hint);
         }
         self.get(key)
     }
@@ -274,30 +273,34 @@ impl<'t> Fields<'t> {
     pub(super) fn required(
         &mut self,
         key: &'static str,
-        mistakes: &mut Mistakes,
+        errors: &mut ValidationErrors,
     ) -> Option<At<'t>> {
         let found = self.get(key);
         if found.is_none() {
-            mistakes.add(&self.path_of(key), self.place, "is missing", "");
+            errors.add(&self.path_of(key), self.place, "is missing", "");
         }
         found
     }
 
-    pub(super) fn need_text(&mut self, key: &'static str, mistakes: &mut Mistakes) -> String {
-        self.required(key, mistakes).and_then(|at| at.text(mistakes)).unwrap_or_default()
+    pub(super) fn need_text(&mut self, key: &'static str, errors: &mut ValidationErrors) -> String {
+        self.required(key, errors).and_then(|at| at.text(errors)).unwrap_or_default()
     }
 
     pub(super) fn int(
         &mut self,
         key: &'static str,
         range: RangeInclusive<u64>,
-        mistakes: &mut Mistakes,
+        errors: &mut ValidationErrors,
     ) -> Option<u64> {
-        self.get(key)?.parsed(mistakes, |text| int_in(&range, text))
+        self.get(key)?.parsed(errors, |text| int_in(&range, text))
     }
 
-    pub(super) fn flag(&mut self, key: &'static str, mistakes: &mut Mistakes) -> Option<bool> {
-        self.get(key)?.flag(mistakes)
+    pub(super) fn flag(
+        &mut self,
+        key: &'static str,
+        errors: &mut ValidationErrors,
+    ) -> Option<bool> {
+        self.get(key)?.flag(errors)
     }
 
     /// Reads a field that must be one of the words in `words`. Returns the value that is paired
@@ -306,19 +309,19 @@ impl<'t> Fields<'t> {
         &mut self,
         key: &'static str,
         words: &[(&str, T)],
-        mistakes: &mut Mistakes,
+        errors: &mut ValidationErrors,
     ) -> Option<T> {
-        self.get(key)?.parsed(mistakes, |text| choose(words, text))
+        self.get(key)?.parsed(errors, |text| choose(words, text))
     }
 
     /// Reads a mapping of text to text, with at most [`ENTRIES_MAX`] entries.
     pub(super) fn map(
         &mut self,
         key: &'static str,
-        mistakes: &mut Mistakes,
+        errors: &mut ValidationErrors,
     ) -> BTreeMap<String, String> {
-        let entries = self.get(key).and_then(|at| at.entries_up_to(ENTRIES_MAX, mistakes));
-        let text = |(key, at): (&str, At<'_>)| Some((key.to_owned(), at.text(mistakes)?));
+        let entries = self.get(key).and_then(|at| at.entries_up_to(ENTRIES_MAX, errors));
+        let text = |(key, at): (&str, At<'_>)| Some((key.to_owned(), at.text(errors)?));
         entries.into_iter().flatten().filter_map(text).collect()
     }
 
@@ -330,13 +333,13 @@ impl<'t> Fields<'t> {
 
     /// Ends the reading of this mapping. Reports each key that was neither read nor ignored as
     /// unknown.
-    pub(super) fn finish(self, mistakes: &mut Mistakes) {
+    pub(super) fn finish(self, errors: &mut ValidationErrors) {
         for (key, place, _) in self.entries {
             if self.known.iter().any(|k| k == key) || self.ignored.iter().any(|k| k == key) {
                 continue;
             }
-            if mistakes.is_full() {
-                mistakes.count();
+            if errors.is_full() {
+                errors.count();
                 continue;
             }
             let near = suggest(key, &self.known);
@@ -344,7 +347,7 @@ impl<'t> Fields<'t> {
                 Some(word) => format!("did you mean {word:?}?"),
                 None => format!("known here: {}", self.known.join(", ")),
             };
-            mistakes.add(&self.path_of(key), *place, format!("unknown key {key:?}"), hint);
+            errors.add(&self.path_of(key), *place, format!("unknown key {key:?}"), hint);
         }
     }
 }
@@ -360,14 +363,14 @@ pub(super) fn suggest<'w>(word: &str, known: &[&'w str]) -> Option<&'w str> {
 }
 
 impl<'t> Fields<'t> {
-    /// Like [`Fields::children`], but reports a mistake if the value under `key` is not a mapping.
+    /// Like [`Fields::children`], but reports an error if the value under `key` is not a mapping.
     pub(super) fn checked_children(
         &self,
         key: &str,
-        mistakes: &mut Mistakes,
+        errors: &mut ValidationErrors,
     ) -> Vec<(String, At<'t>)> {
         if let Some((.., node)) = self.entries.iter().find(|(k, _, v)| k == key && !v.is_null()) {
-            At { path: self.path_of(key), node }.fields(mistakes);
+            At { path: self.path_of(key), node }.fields(errors);
         }
         self.children(key)
     }

@@ -34,7 +34,7 @@ fields! {
     }
 }
 
-fn kind(f: KindFields, _: &mut Mistakes) -> Option<Receiver> {
+fn kind(f: KindFields, _: &mut ValidationErrors) -> Option<Receiver> {
     f.alertmanager.or(f.pagerduty).or(f.opsgenie).or(f.slack).or(f.teams).or(f.email).or(f.webhook)
 }
 
@@ -72,11 +72,11 @@ fields! {
 }
 
 fn message_template(example: &'static str) -> Type<String> {
-    text_like(example).then(|text, at, mistakes| {
+    text_like(example).then(|text, at, errors| {
         for problem in template::check(&text) {
             let (line, column) = (problem.line, problem.column);
             let message = format!("line {line}, column {column}: {}", problem.message);
-            at.mistake(mistakes, message, problem.hint);
+            at.reject(errors, message, problem.hint);
         }
         Some(text)
     })
@@ -122,10 +122,10 @@ fields! {
     }
 }
 
-fn alertmanager(f: AlertmanagerFields, mistakes: &mut Mistakes) -> Receiver {
+fn alertmanager(f: AlertmanagerFields, errors: &mut ValidationErrors) -> Receiver {
     if f.urls.is_empty() && f.here.has("urls") {
         let (path, place) = f.here.at().locate("urls");
-        mistakes.warn(&path, place, "is empty, so no alert is delivered", "add a URL");
+        errors.warn(&path, place, "is empty, so no alert is delivered", "add a URL");
     }
     Receiver::Alertmanager(AlertmanagerReceiver {
         urls: f.urls,
@@ -154,9 +154,9 @@ fields! {
     rules [Rule::need(&["apiUrl"], "apiKey")]
 }
 
-fn pagerduty(f: PagerDutyFields, mistakes: &mut Mistakes) -> Receiver {
+fn pagerduty(f: PagerDutyFields, errors: &mut ValidationErrors) -> Receiver {
     if f.webhook_secret.is_empty() {
-        f.here.warn_unused(mistakes, &["apiKey"], "without webhookSecret");
+        f.here.warn_unused(errors, &["apiKey"], "without webhookSecret");
     }
     Receiver::Pagerduty(PagerDutyReceiver {
         routing_key_secret_ref: f.routing_key,
@@ -181,7 +181,7 @@ fields! {
     }
 }
 
-fn opsgenie(f: OpsgenieFields, _: &mut Mistakes) -> Receiver {
+fn opsgenie(f: OpsgenieFields, _: &mut ValidationErrors) -> Receiver {
     Receiver::Opsgenie(OpsgenieReceiver {
         api_key_secret_ref: f.api_key,
         url: f.url,
@@ -201,11 +201,11 @@ fields! {
     }
 }
 
-fn slack(f: ChatFields, _: &mut Mistakes) -> Receiver {
+fn slack(f: ChatFields, _: &mut ValidationErrors) -> Receiver {
     Receiver::Slack(SlackReceiver { url_secret_ref: f.url, budget: f.budget, proxy: f.proxy })
 }
 
-fn teams(f: ChatFields, _: &mut Mistakes) -> Receiver {
+fn teams(f: ChatFields, _: &mut ValidationErrors) -> Receiver {
     Receiver::Teams(TeamsReceiver { url_secret_ref: f.url, budget: f.budget, proxy: f.proxy })
 }
 
@@ -264,7 +264,7 @@ fields! {
     }
 }
 
-fn oauth2(f: OAuth2Fields, _: &mut Mistakes) -> EmailOAuth2 {
+fn oauth2(f: OAuth2Fields, _: &mut ValidationErrors) -> EmailOAuth2 {
     EmailOAuth2 {
         username: f.username,
         token_url: f.token_url,
@@ -275,13 +275,13 @@ fn oauth2(f: OAuth2Fields, _: &mut Mistakes) -> EmailOAuth2 {
     }
 }
 
-fn email(f: EmailFields, mistakes: &mut Mistakes) -> Receiver {
+fn email(f: EmailFields, errors: &mut ValidationErrors) -> Receiver {
     if f.tls == EmailTls::None {
-        f.here.warn_unused(mistakes, &["ca"], "with tls: none");
+        f.here.warn_unused(errors, &["ca"], "with tls: none");
         if !f.allow_plain_text && f.server.as_ref().is_some_and(|(host, _)| !is_loopback(host)) {
             let message = "without TLS, anyone on the path to the mail server can read the alerts";
             let hint = "use starttls or implicit, or add allowPlainText: true";
-            f.here.mistake(mistakes, "tls", message, hint);
+            f.here.reject(errors, "tls", message, hint);
         }
     }
     let (host, port) = f.server.unwrap_or_default();
@@ -333,8 +333,8 @@ fields! {
     ]
 }
 
-fn webhook(f: WebhookFields, mistakes: &mut Mistakes) -> Receiver {
-    webhook_headers::check(&f.headers, &f.here, mistakes);
+fn webhook(f: WebhookFields, errors: &mut ValidationErrors) -> Receiver {
+    webhook_headers::check(&f.headers, &f.here, errors);
     let (url, url_secret_ref) = f.url;
     Receiver::Webhook(WebhookReceiver {
         url,
@@ -361,10 +361,10 @@ fields! {
     }
 }
 
-fn body(f: BodyFields, mistakes: &mut Mistakes) -> WebhookBody {
+fn body(f: BodyFields, errors: &mut ValidationErrors) -> WebhookBody {
     if let Some(error) = template::try_body(&f.template, &f.content_type) {
         let hint = r#"write each value between quotes, as in {"text": "{{ summary }}"}"#;
-        f.here.mistake(mistakes, "template", error, hint);
+        f.here.reject(errors, "template", error, hint);
     }
     WebhookBody { template: f.template, content_type: f.content_type }
 }

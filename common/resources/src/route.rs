@@ -50,18 +50,13 @@ pub(super) fn spec() -> Type<RouteSpec> {
     object(route)
 }
 
-fn route(f: RouteFields, mistakes: &mut Mistakes) -> RouteSpec {
+fn route(f: RouteFields, errors: &mut ValidationErrors) -> RouteSpec {
     let mut escalate: Vec<Escalation> = Vec::new();
     for step in f.escalate {
         let Some(after_us) = step.after else { continue };
         if escalate.last().is_some_and(|before| before.after_us >= after_us) {
             let hint = "each step counts from the incident's first alert, so the times must grow";
-            step.here.mistake(
-                mistakes,
-                "after",
-                "this step is not later than the one before",
-                hint,
-            );
+            step.here.reject(errors, "after", "this step is not later than the one before", hint);
         }
         escalate.push(Escalation { after_us, receivers: step.receivers });
     }

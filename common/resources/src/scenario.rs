@@ -63,7 +63,7 @@ pub(super) fn spec() -> Type<ScenarioSpec> {
     object(scenario)
 }
 
-fn scenario(f: ScenarioFields, mistakes: &mut Mistakes) -> ScenarioSpec {
+fn scenario(f: ScenarioFields, errors: &mut ValidationErrors) -> ScenarioSpec {
     let spec = ScenarioSpec {
         parameters: f.parameters.into_iter().map(parameter).collect(),
         max_duration_us: f.max_duration,
@@ -78,8 +78,8 @@ fn scenario(f: ScenarioFields, mistakes: &mut Mistakes) -> ScenarioSpec {
         abort_if: f.abort_if,
         expect: f.expect,
     };
-    alert_sources::check(&spec, &f.here, mistakes);
-    options::check(&spec, &f.here, mistakes);
+    alert_sources::check(&spec, &f.here, errors);
+    options::check(&spec, &f.here, errors);
     spec
 }
 
@@ -166,10 +166,10 @@ fn label_text(text: &str) -> Result<String, String> {
     Err(format!("invalid part of a label {text:?}: expected letters, digits, -, _, . and /"))
 }
 
-fn expression(f: ExpressionFields, mistakes: &mut Mistakes) -> LabelExpression {
+fn expression(f: ExpressionFields, errors: &mut ValidationErrors) -> LabelExpression {
     if !f.operator.is_empty() && f.operator.ends_with("In") == f.values.is_empty() {
         let hint = "In and NotIn need values, and the others take none";
-        f.here.mistake(mistakes, "operator", "does not fit the values", hint);
+        f.here.reject(errors, "operator", "does not fit the values", hint);
     }
     LabelExpression { key: f.key, values: f.values, negated: f.operator.contains("Not") }
 }
@@ -239,23 +239,23 @@ fields! {
     ]
 }
 
-fn steady(f: ConditionFields, mistakes: &mut Mistakes) -> Condition {
+fn steady(f: ConditionFields, errors: &mut ValidationErrors) -> Condition {
     if f.page {
-        f.here.mistake(mistakes, "page", "is not a steady state", "move it to abortIf");
+        f.here.reject(errors, "page", "is not a steady state", "move it to abortIf");
     }
-    condition(f, mistakes)
+    condition(f, errors)
 }
 
-fn guard(f: ConditionFields, mistakes: &mut Mistakes) -> Condition {
+fn guard(f: ConditionFields, errors: &mut ValidationErrors) -> Condition {
     if f.budget_left.is_some() && !f.slo.is_empty() {
         let (path, place) = f.here.at().locate("budgetLeft");
         let hint = "to abort when less is left, write budgetBelow";
-        mistakes.warn(&path, place, "aborts while at least this much is left", hint);
+        errors.warn(&path, place, "aborts while at least this much is left", hint);
     }
-    condition(f, mistakes)
+    condition(f, errors)
 }
 
-fn condition(f: ConditionFields, mistakes: &mut Mistakes) -> Condition {
+fn condition(f: ConditionFields, errors: &mut ValidationErrors) -> Condition {
     let has = |key| f.here.has(key);
     let is_query = has("promql") && has("above") != has("below");
     let forms: [(bool, &[&str]); 5] = [
@@ -272,10 +272,10 @@ fn condition(f: ConditionFields, mistakes: &mut Mistakes) -> Condition {
         let others = forms.iter().filter(|(is_complete, _)| !is_complete);
         for key in others.flat_map(|(_, keys)| *keys).filter(|key| has(key)) {
             let (path, place) = f.here.at().locate(key);
-            mistakes.warn(&path, place, "does not belong to this condition", CONDITION_FORMS);
+            errors.warn(&path, place, "does not belong to this condition", CONDITION_FORMS);
         }
     } else if f.here.keeps_rules {
-        f.here.mistake(mistakes, "", "is not a condition", CONDITION_FORMS);
+        f.here.reject(errors, "", "is not a condition", CONDITION_FORMS);
     }
     let query =
         PromqlCondition { query: f.promql, source: f.source, above: f.above, below: f.below };
@@ -364,14 +364,14 @@ fn rule_name(text: &str) -> Result<String, String> {
     }
 }
 
-fn expectation(f: ExpectationFields, mistakes: &mut Mistakes) -> Expectation {
+fn expectation(f: ExpectationFields, errors: &mut ValidationErrors) -> Expectation {
     let expect = if let Some(alert) = f.alert {
         let (never, fires_within_us, resolves_within_us) =
             (f.fires, f.fires_within, f.resolves_within);
         if never {
-            f.here.warn_unused(mistakes, &ALERT_KEYS[..2], "with fires: never");
+            f.here.warn_unused(errors, &ALERT_KEYS[..2], "with fires: never");
         } else if fires_within_us == 0 && resolves_within_us == 0 && f.here.keeps_rules {
-            f.here.mistake(mistakes, "", ALERT_HAS_NO_GOAL, ALERT_GOALS);
+            f.here.reject(errors, "", ALERT_HAS_NO_GOAL, ALERT_GOALS);
         }
         Expect::Alert(AlertExpectation {
             alert,
@@ -384,7 +384,7 @@ fn expectation(f: ExpectationFields, mistakes: &mut Mistakes) -> Expectation {
         let verdict = if f.here.has("outageAtMost") { Some(Verdict::Up) } else { f.verdict };
         if f.max_errors.is_some() && verdict != Some(Verdict::Up) && f.here.keeps_rules {
             let message = "is only for a probe that stays up";
-            f.here.mistake(mistakes, "maxErrors", message, "expected verdict: up");
+            f.here.reject(errors, "maxErrors", message, "expected verdict: up");
         }
         if f.verdict == Some(Verdict::Up) && f.within > 0 && f.recovers_within > 0 {
             let (path, place) = f.here.at().locate("within");
@@ -394,7 +394,7 @@ fn expectation(f: ExpectationFields, mistakes: &mut Mistakes) -> Expectation {
                  that lasts until the undo, write verdict: down"
             );
             let message = "means up again in this time, also beside recoversWithin";
-            mistakes.warn(&path, place, message, &hint);
+            errors.warn(&path, place, message, &hint);
         }
 
         Expect::Verdict(VerdictExpectation {

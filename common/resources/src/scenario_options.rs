@@ -63,14 +63,14 @@ pub(super) fn schedule() -> Type<ScenarioSchedule> {
 }
 
 /// Reports options that apply to nothing.
-pub(super) fn check(spec: &ScenarioSpec, here: &Here, mistakes: &mut Mistakes) {
+pub(super) fn check(spec: &ScenarioSpec, here: &Here, errors: &mut ValidationErrors) {
     for (index, expectation) in spec.expect.iter().enumerate() {
         if let Some(expectation::Expect::Alert(e)) = &expectation.expect
             && !e.receiver.is_empty()
             && footprint::external(&spec.alert_sources, &e.alert).is_some()
         {
             let key = format!("expect[{index}].receiver");
-            here.mistake(mistakes, &key, "is only for the alerts of Probity", "remove it");
+            here.reject(errors, &key, "is only for the alerts of Probity", "remove it");
         }
     }
     let only_watches = spec.steps.iter().all(|step| step.fault == "network.watch");
@@ -79,12 +79,12 @@ pub(super) fn check(spec: &ScenarioSpec, here: &Here, mistakes: &mut Mistakes) {
         let (path, place) = here.at().locate("steps");
         let message = "no expectation verifies these steps, so an outage does not fail them";
         let hint = "add expect: [{probe: NAME, verdict: up, maxErrors: 1%}]";
-        mistakes.warn(&path, place, message, hint);
+        errors.warn(&path, place, message, hint);
     }
     let mut warn = |key: &str| {
         let (path, place) = here.at().locate(key);
         let message = "applies to nothing, because the scenario expects no probe to fail";
-        mistakes.warn(&path, place, message, "add {probe: NAME, verdict: down} to expect");
+        errors.warn(&path, place, message, "add {probe: NAME, verdict: down} to expect");
     };
     if footprint::failing(&spec.expect, &spec.alert_sources).next().is_some()
         || spec.expect.iter().any(|e| footprint::failover(e).is_some())

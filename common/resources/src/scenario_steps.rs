@@ -70,11 +70,11 @@ fields! {
     ]
 }
 
-fn check_words(here: &Here, key: &str, words: &[String], mistakes: &mut Mistakes) {
+fn check_words(here: &Here, key: &str, words: &[String], errors: &mut ValidationErrors) {
     let is_line = here.written(key).and_then(|node| node.text()).is_some_and(|t| t.contains(' '));
     if is_line || !words.is_empty() && commands::check(words).is_err() {
         let hint = "expected for example [kubectl, drain, node-7]";
-        here.mistake(mistakes, key, "is not a list of a program and its arguments", hint);
+        here.reject(errors, key, "is not a list of a program and its arguments", hint);
     }
 }
 
@@ -91,25 +91,25 @@ fn with_helper(step: ScenarioStep, run: Vec<String>) -> ScenarioStep {
 }
 
 /// Turns `run` and `undoBy` into a kind of fault and its parameters.
-fn lower_commands(f: &mut FaultFields, mistakes: &mut Mistakes) {
-    check_words(&f.here, "run", &f.run, mistakes);
-    check_words(&f.here, "undoBy", &f.undo_by, mistakes);
+fn lower_commands(f: &mut FaultFields, errors: &mut ValidationErrors) {
+    check_words(&f.here, "run", &f.run, errors);
+    check_words(&f.here, "undoBy", &f.undo_by, errors);
     let commands = Commands { run: f.run.clone(), undo_by: f.undo_by.clone() };
     f.fault = commands.kind().to_owned();
     f.with = commands.to_params();
 }
 
-fn fault(mut f: FaultFields, mistakes: &mut Mistakes) -> ScenarioStep {
+fn fault(mut f: FaultFields, errors: &mut ValidationErrors) -> ScenarioStep {
     if !f.run.is_empty() {
-        lower_commands(&mut f, mistakes);
+        lower_commands(&mut f, errors);
     }
     if let Some(name) = f.ramp.keys().find(|name| f.with.contains_key(*name)) {
-        f.here.mistake(mistakes, "ramp", format!("{name} is also set in with"), "keep one");
+        f.here.reject(errors, "ramp", format!("{name} is also set in with"), "keep one");
     }
     let lengths = || f.ramp.values().map(Vec::len);
     if lengths().min() != lengths().max() {
         let hint = "give each parameter one value for each level";
-        f.here.mistake(mistakes, "ramp", "has lists of different lengths", hint);
+        f.here.reject(errors, "ramp", "has lists of different lengths", hint);
     }
     ScenarioStep {
         name: f.name,
@@ -161,11 +161,11 @@ fields! {
 
 /// An item of `steps`.
 pub(super) fn step() -> Type<ScenarioStep> {
-    object(|f: StepFields, mistakes| {
+    object(|f: StepFields, errors| {
         if f.check.is_empty() {
             return ScenarioStep { gate: f.gate, parallel: f.parallel, repeat: f.repeat, ..f.step };
         }
-        check_words(&f.here, "check", &f.check, mistakes);
+        check_words(&f.here, "check", &f.check, errors);
         ScenarioStep { check_timeout_us: f.timeout, ..with_helper(f.step, f.check) }
     })
 }
@@ -183,8 +183,8 @@ fields! {
 
 /// The field `load`.
 pub(super) fn load() -> Type<Vec<ScenarioStep>> {
-    let one = object(|f: LoadFields, mistakes| {
-        check_words(&f.here, "run", &f.run, mistakes);
+    let one = object(|f: LoadFields, errors| {
+        check_words(&f.here, "run", &f.run, errors);
         let after = "0s".to_owned();
         let step = ScenarioStep { name: f.name, target: f.target, after, ..Default::default() };
         with_helper(step, f.run)

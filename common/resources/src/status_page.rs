@@ -66,18 +66,18 @@ pub(super) fn spec() -> Type<StatusPageSpec> {
     object(status_page)
 }
 
-fn status_page(f: StatusPageFields, mistakes: &mut Mistakes) -> StatusPageSpec {
+fn status_page(f: StatusPageFields, errors: &mut ValidationErrors) -> StatusPageSpec {
     let probes: usize = f.services.iter().map(|service| service.probes.len()).sum();
     if probes > STATUS_PAGE_PROBES_MAX {
         let message =
             format!("the services have {probes} probes: expected at most {STATUS_PAGE_PROBES_MAX}");
-        f.here.mistake(mistakes, "services", message, "");
+        f.here.reject(errors, "services", message, "");
     }
     let mut names = BTreeSet::new();
     let mut named = f.services.iter().map(|service| &service.name).filter(|name| !name.is_empty());
     if let Some(name) = named.find(|name| !names.insert(*name)) {
         let hint = "list the probes of both in one service";
-        f.here.mistake(mistakes, "services", format!("two services are named {name:?}"), hint);
+        f.here.reject(errors, "services", format!("two services are named {name:?}"), hint);
     }
     let StatusPageFields { title, home_url, time_zone, regions, show_uptime, services, .. } = f;
     StatusPageSpec {
@@ -94,7 +94,7 @@ fn status_page(f: StatusPageFields, mistakes: &mut Mistakes) -> StatusPageSpec {
     }
 }
 
-fn service(f: ServiceFields, _: &mut Mistakes) -> PublicService {
+fn service(f: ServiceFields, _: &mut ValidationErrors) -> PublicService {
     PublicService {
         name: f.name,
         probes: f.probes,

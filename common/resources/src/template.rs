@@ -1,6 +1,6 @@
 //! Templates for the texts of notifications, in the syntax of Jinja, such as `PAGE: {{ summary }}`.
 //!
-//! People write templates in a `Receiver`. `check` finds the mistakes in a template when the
+//! People write templates in a `Receiver`. `check` finds the errors in a template when the
 //! resource is applied, and [`render`] fills in the values when an alert is sent.
 //!
 //! A template must not be able to hang or crash the leader. It can print values, choose with `if`,
@@ -63,7 +63,7 @@ pub const VARIABLES: &[(&str, &str)] = &[
 const FILTERS: [&str; 9] =
     ["upper", "lower", "trim", "default", "truncate", "items", "html", "markdown", "no_mentions"];
 
-/// A mistake in a template.
+/// An error in a template.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct TemplateProblem {
     /// The line in the template, from 1.
@@ -74,7 +74,7 @@ pub(crate) struct TemplateProblem {
     pub(crate) hint: String,
 }
 
-/// Returns the mistakes in a template, ordered by position.
+/// Returns the errors in a template, ordered by position.
 pub(crate) fn check(template: &str) -> Vec<TemplateProblem> {
     let mut checker = Checker { template, loop_variables: vec!["loop"], problems: Vec::new() };
     if template.len() > TEMPLATE_BYTES_MAX {
@@ -98,7 +98,7 @@ pub(crate) fn check(template: &str) -> Vec<TemplateProblem> {
     checker.problems
 }
 
-/// Collects the mistakes while it visits all parts of a template.
+/// Collects the errors while it visits all parts of a template.
 struct Checker<'t> {
     template: &'t str,
     /// The variables of the loops that enclose the current position.
@@ -388,7 +388,7 @@ pub fn render_body(
     escaping.check(&body).map(|()| body)
 }
 
-/// Returns why a template gives an invalid body for a firing or a resolved example. Other mistakes
+/// Returns why a template gives an invalid body for a firing or a resolved example. Other errors
 /// are left to `check`.
 pub(crate) fn try_body(template: &str, content_type: &str) -> Option<String> {
     let escaping = Escaping::of(content_type).ok()?;

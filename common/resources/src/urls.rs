@@ -42,11 +42,11 @@ pub(crate) fn service_url(
     check: fn(&str) -> Result<String, String>,
     example: &'static str,
 ) -> Type<String> {
-    string(check, example).then(|url, at, mistakes| {
+    string(check, example).then(|url, at, errors| {
         if let Err(error) = Url::parse(&url) {
             let (path, place) = at.locate("");
             let message = format!("no request can be sent to this URL: {error}");
-            mistakes.warn(&path, place, &message, "correct the URL");
+            errors.warn(&path, place, &message, "correct the URL");
         }
         Some(url)
     })

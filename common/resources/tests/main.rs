@@ -1,19 +1,19 @@
 //! Tests of the parser of resources: its errors, its limits and its JSON Schema.
 
-mod alert_mistakes;
+mod alert_errors;
 mod bounds;
 mod chaostoolkit;
 mod chats;
 mod import_prometheus;
 mod import_slos;
-mod maintenance_mistakes;
+mod maintenance_errors;
 mod manifests;
 mod openslo;
 mod parameters;
-mod probe_mistakes;
+mod probe_errors;
 mod promql;
 mod proposals;
-mod receiver_mistakes;
+mod receiver_errors;
 mod reference;
 mod runner_probes;
 mod schema;

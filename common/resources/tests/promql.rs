@@ -101,7 +101,7 @@ fn rare_syntax_is_accepted() {
 }
 
 #[test]
-fn mistakes_have_their_place() {
+fn errors_have_their_place() {
     for (query, expected) in [
         ("", "character 1: expected a metric, a function or a number, but the query ends"),
         ("sum(rate(a[5m])", r#"character 16: expected "," or ")", but the query ends"#),

@@ -39,7 +39,7 @@ fn parameter_of_a_command_takes_the_target() {
 }
 
 #[test]
-fn mistakes_are_refused() {
+fn errors_are_refused() {
     for (spec, expected) in [
         ("browser: {journey: buy.spec.ts}", "PROJECT/FILE"),
         ("browser: {journey: shop/../x.ts}", "PROJECT/FILE"),

@@ -10,7 +10,7 @@ use jsonschema::Validator;
 use probity_resources::{Parsed, SourceFile, json_schema, parse};
 use serde_json::{Value, json};
 
-/// Mistakes that a JSON Schema cannot find, because they concern what is inside a text, or how
+/// Errors that a JSON Schema cannot find, because they concern what is inside a text, or how
 /// several values relate. The schema may accept a document that has only these.
 const BEYOND_SCHEMA: &[&str] = &[
     // The target can stand in `target`, in `targets` or in the section of the kind.

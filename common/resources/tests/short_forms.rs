@@ -5,7 +5,7 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::{ProbeSpec, Target};
 use probity_resources::{Parsed, SourceFile, owned_slo, parse, target_check};
 
-use crate::probe_mistakes::problems;
+use crate::probe_errors::problems;
 
 fn document(spec: &str) -> String {
     format!(
@@ -69,7 +69,7 @@ fn each_target_of_a_list_keeps_its_own_parts() {
 }
 
 #[test]
-fn mistakes_in_short_forms_have_their_place() {
+fn errors_in_short_forms_have_their_place() {
     for (spec, start) in [
         ("targets:\n- http://a\n- tcp://b:1", "3:3: spec.targets: \"tcp://b:1\" differs from"),
         ("targets:\n- http://a\n- b", "3:3: spec.targets: \"b\" has no scheme"),

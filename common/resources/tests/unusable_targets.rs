@@ -71,7 +71,7 @@ fn unusual_targets_that_work_are_not_reported() {
 }
 
 #[test]
-fn problem_names_the_field_that_has_the_mistake() {
+fn problem_names_the_field_that_has_the_error() {
     let two = "targets: {static: [{address: a}, {address: 'b c'}]}";
     for (spec, path) in [
         (format!("{two}, icmp: {{}}"), "spec.targets.static[1]"),

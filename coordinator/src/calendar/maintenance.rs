@@ -33,19 +33,19 @@ const WINDOWS_PER_DAY_MAX: usize = 24;
 /// a `duration` has the same limit, but the parser enforces that one.
 const WINDOW_MAX: SignedDuration = SignedDuration::from_hours(31 * 24);
 
-/// A mistake in a schedule, with the path of its field.
+/// An error in a schedule, with the path of its field.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Mistake {
+struct ValidationError {
     path: &'static str,
     message: String,
     hint: &'static str,
 }
 
-fn mistake(path: &'static str, message: impl Into<String>, hint: &'static str) -> Mistake {
-    Mistake { path, message: message.into(), hint }
+fn error(path: &'static str, message: impl Into<String>, hint: &'static str) -> ValidationError {
+    ValidationError { path, message: message.into(), hint }
 }
 
-/// Validates the schedule of each maintenance in `parsed`, and adds any mistakes to
+/// Validates the schedule of each maintenance in `parsed`, and adds any errors to
 /// `parsed.problems`. If a schedule does not recur, also converts its start and end from text to
 /// timestamps.
 pub fn resolve_all(parsed: &mut Parsed, now: Timestamp) {
@@ -54,7 +54,7 @@ pub fn resolve_all(parsed: &mut Parsed, now: Timestamp) {
             return;
         }
         let Some(Spec::Maintenance(spec)) = &mut resource.resource.spec else { continue };
-        if let Err(Mistake { path, message, hint }) = resolve(spec, now) {
+        if let Err(ValidationError { path, message, hint }) = resolve(spec, now) {
             parsed.problems.push(resource.problem(path, message, hint));
         }
     }
@@ -62,7 +62,7 @@ pub fn resolve_all(parsed: &mut Parsed, now: Timestamp) {
 
 /// Validates the schedule in `spec`. If the schedule does not recur, also converts its start and
 /// end from text to timestamps, and stores them in `spec`.
-fn resolve(spec: &mut MaintenanceSpec, now: Timestamp) -> Result<(), Mistake> {
+fn resolve(spec: &mut MaintenanceSpec, now: Timestamp) -> Result<(), ValidationError> {
     if !spec.cron.is_empty() {
         return Recurring::of(spec)?.check(now);
     }
@@ -78,10 +78,10 @@ fn resolve(spec: &mut MaintenanceSpec, now: Timestamp) -> Result<(), Mistake> {
     if let Some(end) = end {
         let length = end.duration_since(start.unwrap_or(now.min(end)));
         if start.is_some_and(|start| end <= start) {
-            return Err(mistake("spec.schedule.end", "the end is not after the start", ""));
+            return Err(error("spec.schedule.end", "the end is not after the start", ""));
         }
         if length > WINDOW_MAX {
-            return Err(mistake("spec.schedule.end", "the window is longer than 31d", ""));
+            return Err(error("spec.schedule.end", "the window is longer than 31d", ""));
         }
     }
     spec.start_us = start.map_or(0, Timestamp::as_microsecond);
@@ -90,30 +90,32 @@ fn resolve(spec: &mut MaintenanceSpec, now: Timestamp) -> Result<(), Mistake> {
 }
 
 /// The time zone of a schedule, if it names one.
-fn zone_of(spec: &MaintenanceSpec) -> Result<Option<TimeZone>, Mistake> {
+fn zone_of(spec: &MaintenanceSpec) -> Result<Option<TimeZone>, ValidationError> {
     let name = &spec.time_zone;
     if name.is_empty() {
         return Ok(None);
     }
-    cron::zone(name)
-        .map(Some)
-        .map_err(|why| mistake("spec.schedule.timeZone", why, cron::ZONE_HINT))
+    cron::zone(name).map(Some).map_err(|why| error("spec.schedule.timeZone", why, cron::ZONE_HINT))
 }
 
 /// Reads a time with an offset, or a local time in `zone`.
-fn time(text: &str, zone: Option<&TimeZone>, path: &'static str) -> Result<Timestamp, Mistake> {
+fn time(
+    text: &str,
+    zone: Option<&TimeZone>,
+    path: &'static str,
+) -> Result<Timestamp, ValidationError> {
     if let Ok(time) = text.parse::<Timestamp>() {
         return Ok(time);
     }
     let Ok(local) = text.parse::<DateTime>() else {
         let hint = "expected for example 2026-12-27T02:00:00+01:00, or 2026-12-27 02:00 with \
                     timeZone";
-        return Err(mistake(path, format!("invalid time {text:?}"), hint));
+        return Err(error(path, format!("invalid time {text:?}"), hint));
     };
     let Some(zone) = zone else {
         let message = format!("the time {text:?} has no offset");
         let hint = "add timeZone: Europe/Berlin, or an offset such as +01:00";
-        return Err(mistake(path, message, hint));
+        return Err(error(path, message, hint));
     };
     let found = zone.to_ambiguous_timestamp(local);
     let time = match found.offset() {
@@ -124,7 +126,7 @@ fn time(text: &str, zone: Option<&TimeZone>, path: &'static str) -> Result<Times
         }),
         AmbiguousOffset::Unambiguous { .. } | AmbiguousOffset::Fold { .. } => found.earlier().ok(),
     };
-    time.ok_or_else(|| mistake(path, format!("the time {text:?} is out of range"), ""))
+    time.ok_or_else(|| error(path, format!("the time {text:?} is out of range"), ""))
 }
 
 /// A schedule with recurring windows.
@@ -136,10 +138,10 @@ struct Recurring {
 }
 
 impl Recurring {
-    fn of(spec: &MaintenanceSpec) -> Result<Recurring, Mistake> {
+    fn of(spec: &MaintenanceSpec) -> Result<Recurring, ValidationError> {
         let text = spec.cron.clone();
         let cron =
-            cron::parse(&text).map_err(|why| mistake("spec.schedule.cron", why, cron::HINT))?;
+            cron::parse(&text).map_err(|why| error("spec.schedule.cron", why, cron::HINT))?;
         let zone = zone_of(spec)?.unwrap_or(TimeZone::UTC);
         let length_us = i64::try_from(spec.duration_us).unwrap_or(i64::MAX);
         Ok(Recurring { text, cron, zone, length: SignedDuration::from_micros(length_us) })
@@ -167,19 +169,19 @@ impl Recurring {
         (found, false)
     }
 
-    fn check(&self, now: Timestamp) -> Result<(), Mistake> {
+    fn check(&self, now: Timestamp) -> Result<(), ValidationError> {
         let text = &self.text;
         let (windows, complete) = self.windows(now, WINDOWS_PER_DAY_MAX + 2);
         if windows.is_empty() {
             let message =
                 format!("the time {text:?} does not occur in the next {SEARCHED_YEARS} years");
-            return Err(mistake("spec.schedule.cron", message, ""));
+            return Err(error("spec.schedule.cron", message, ""));
         }
         if windows.len() == 1 && !complete {
             let message = "each window begins before the last one has ended: the maintenance would \
                            never end";
             let hint = "expected less than the time between two windows";
-            return Err(mistake("spec.schedule.duration", message, hint));
+            return Err(error("spec.schedule.duration", message, hint));
         }
         let within = |later: &TimeWindow, first: &TimeWindow| {
             later.start_us - first.start_us < SignedDuration::from_hours(24).as_micros() as i64
@@ -188,7 +190,7 @@ impl Recurring {
         let rest = windows.get(1..).unwrap_or_default();
         if rest.get(WINDOWS_PER_DAY_MAX).is_some_and(|later| within(later, &rest[0])) {
             let message = format!("more than {WINDOWS_PER_DAY_MAX} windows begin within a day");
-            return Err(mistake("spec.schedule.cron", message, "use fewer, longer windows"));
+            return Err(error("spec.schedule.cron", message, "use fewer, longer windows"));
         }
         Ok(())
     }
@@ -402,7 +404,7 @@ mod tests {
             (single("2026-12-27", "2027-12-26", "UTC"), "longer than 31d"),
         ] {
             let refused = resolve(&mut spec, at("2026-12-23T12:00:00Z"));
-            let told = refused.as_ref().is_err_and(|mistake| mistake.message.contains(message));
+            let told = refused.as_ref().is_err_and(|error| error.message.contains(message));
             assert!(told, "{spec:?}: {refused:?}");
         }
         for fine in ["0 * * * *", "0 0 * * MON-FRI", "*/30 8-12 * * *", "0 0 29 2 *"] {

@@ -149,7 +149,7 @@ impl TryFrom<String> for Memory {
 }
 
 /// The path of a key, and what is wrong with its value.
-type Mistake = (String, String);
+type ValidationError = (String, String);
 
 impl RunnerConfig {
     /// Reads a file. An error names the line and the column.
@@ -173,7 +173,7 @@ impl RunnerConfig {
         Ok(config)
     }
 
-    fn complete(&mut self, base: &Path) -> Result<(), Mistake> {
+    fn complete(&mut self, base: &Path) -> Result<(), ValidationError> {
         let count = self.commands.len() + self.journeys.len();
         if !(1..=OFFERS_MAX).contains(&count) {
             let problem =
@@ -222,7 +222,7 @@ impl CommandEntry {
     }
 
     /// Resolves paths, and declares the parameters that only `run` mentions.
-    fn complete(&mut self, base: &Path) -> Result<(), Mistake> {
+    fn complete(&mut self, base: &Path) -> Result<(), ValidationError> {
         if self.run.first().is_none_or(|program| program.is_empty() || program.contains("$(")) {
             let problem =
                 "expected a fixed program and its arguments, such as [check, -H, $(host)]";
@@ -258,7 +258,7 @@ impl CommandEntry {
 }
 
 impl JourneyEntry {
-    fn check(&self) -> Result<(), Mistake> {
+    fn check(&self) -> Result<(), ValidationError> {
         let is_inside = |part| matches!(part, Component::Normal(_) | Component::CurDir);
         if let Some(config) = &self.config
             && !(config.components().all(is_inside) && config.extension().is_some())
@@ -282,26 +282,29 @@ impl JourneyEntry {
     }
 }
 
-fn check_list<'c>(list: &str, entries: impl Iterator<Item = Access<'c>>) -> Result<(), Mistake> {
+fn check_list<'c>(
+    list: &str,
+    entries: impl Iterator<Item = Access<'c>>,
+) -> Result<(), ValidationError> {
     let mut names = BTreeSet::new();
     for (at, entry) in entries.enumerate() {
-        let mistake = |key: &str, problem: String| (format!("{list}[{at}].{key}"), problem);
-        check_label(entry.name).map_err(|why| mistake("name", why))?;
+        let error = |key: &str, problem: String| (format!("{list}[{at}].{key}"), problem);
+        check_label(entry.name).map_err(|why| error("name", why))?;
         if !names.insert(entry.name) {
-            return Err(mistake("name", format!("{:?} occurs twice: rename one", entry.name)));
+            return Err(error("name", format!("{:?} occurs twice: rename one", entry.name)));
         }
         if !(1..=NAMESPACES_MAX).contains(&entry.namespaces.len()) {
             let problem = format!("expected 1 to {NAMESPACES_MAX} namespaces, or \"*\" for all");
-            return Err(mistake("namespaces", problem));
+            return Err(error("namespaces", problem));
         }
         for namespace in entry.namespaces.iter().filter(|namespace| *namespace != "*") {
-            check_label(namespace).map_err(|why| mistake("namespaces", why))?;
+            check_label(namespace).map_err(|why| error("namespaces", why))?;
         }
         for name in entry.secrets {
-            check_variable(name).map_err(|why| mistake("secrets", why))?;
+            check_variable(name).map_err(|why| error("secrets", why))?;
         }
         for name in entry.env.keys() {
-            check_variable(name).map_err(|why| mistake("env", why))?;
+            check_variable(name).map_err(|why| error("env", why))?;
         }
     }
     Ok(())
@@ -331,7 +334,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn mistakes_have_a_place_and_a_reason() {
+    fn errors_have_a_place_and_a_reason() {
         for (entry, expected) in [
             ("name: A, run: a", "2:4: commands[0].name: invalid name"),
             ("name: a, run: []", "2:13: commands[0].run: expected a fixed program"),

@@ -1,7 +1,7 @@
 //! Reads `blackbox.yml`, the configuration of prometheus/blackbox_exporter (see its
 //! CONFIGURATION.md).
 //!
-//! All options are known by name, and none is ignored. A mistake that blackbox_exporter refuses
+//! All options are known by name, and none is ignored. An error that blackbox_exporter refuses
 //! makes the file invalid. Any other problem makes only its module fail: see [`Module::problems`].
 //! The prober applies the options to a run.
 

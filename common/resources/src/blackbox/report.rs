@@ -4,7 +4,7 @@
 //! a probe there, or that Probity does not support, is a problem of its module alone.
 
 use super::super::Problem;
-use super::super::mistakes::Mistakes;
+use super::super::errors::ValidationErrors;
 use super::super::read::At;
 use super::regexp::{is_well_formed, translated};
 
@@ -14,26 +14,26 @@ const UNSUPPORTED_PATTERNS_MAX: usize = 100;
 
 /// The problems found so far.
 pub(super) struct Report {
-    /// Mistakes that make the file invalid.
-    pub(super) file: Mistakes,
+    /// Errors that make the file invalid.
+    pub(super) file: ValidationErrors,
     /// Problems that make the current module fail.
-    pub(super) module: Mistakes,
+    pub(super) module: ValidationErrors,
     file_name: String,
     unsupported_patterns: usize,
 }
 
-fn mistakes_in(file_name: &str) -> Mistakes {
-    let mut mistakes = Mistakes::default();
-    mistakes.null_is_empty = true;
-    mistakes.begin(file_name);
-    mistakes
+fn errors_in(file_name: &str) -> ValidationErrors {
+    let mut errors = ValidationErrors::default();
+    errors.null_is_empty = true;
+    errors.begin(file_name);
+    errors
 }
 
 impl Report {
     pub(super) fn new(file_name: &str) -> Report {
         Report {
-            file: mistakes_in(file_name),
-            module: mistakes_in(file_name),
+            file: errors_in(file_name),
+            module: errors_in(file_name),
             file_name: file_name.to_owned(),
             unsupported_patterns: 0,
         }
@@ -41,7 +41,7 @@ impl Report {
 
     /// Returns the problems of the current module, and begins the next one.
     pub(super) fn take_module_problems(&mut self) -> Vec<Problem> {
-        std::mem::replace(&mut self.module, mistakes_in(&self.file_name)).into_problems()
+        std::mem::replace(&mut self.module, errors_in(&self.file_name)).into_problems()
     }
 
     /// Makes the current module fail because of the value `at`.

@@ -1,4 +1,4 @@
-//! Tests of reading `blackbox.yml`: defaults, options, secrets and mistakes.
+//! Tests of reading `blackbox.yml`: defaults, options, secrets and errors.
 use super::*;
 
 fn read(text: &str) -> Result<Config, Vec<String>> {
@@ -109,13 +109,13 @@ fn secrets_are_hidden_when_a_module_is_shown() {
 }
 
 #[test]
-fn all_mistakes_are_reported_with_their_position() {
+fn all_errors_are_reported_with_their_position() {
     let text = "modules:\n  a:\n    prober: htp\n  b:\n    prober: http\n    timeout: 5\n    \
         http:\n      metod: GET\n      valid_status_codes: [abc]\n      \
         fail_if_body_matches_regexp: ['(']\n      body_size_limit: 7\n      \
         fail_if_body_json_matches_cel: [x]\n      basic_auth: {password: a, password_file: b}\n  \
         c: {prober: dns}\n  d: {prober: icmp, icmp: {ttl: 256}}\nmodule: {}\n";
-    let found = read(text).expect_err("the file has mistakes");
+    let found = read(text).expect_err("the file has errors");
     for wanted in [
         "b.yml:3:13: modules.a.prober: \"htp\" is unknown",
         "b.yml:6:14: modules.b.timeout: invalid duration \"5\"",

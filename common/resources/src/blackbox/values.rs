@@ -5,7 +5,7 @@ use std::fmt;
 
 use probity_proto::units;
 
-use super::super::mistakes::Mistakes;
+use super::super::errors::ValidationErrors;
 use super::super::read::{At, Fields};
 use super::report::Report;
 
@@ -53,21 +53,21 @@ pub(super) fn items<'t>(f: &mut Fields<'t>, key: &'static str, r: &mut Report) -
 }
 
 /// Reads a secret, given either as a value under `key` or as a path under `file_key`. Giving both
-/// is a mistake.
+/// is an error.
 pub(super) fn secret(
     f: &mut Fields<'_>,
     key: &'static str,
     file_key: &'static str,
-    mistakes: &mut Mistakes,
+    errors: &mut ValidationErrors,
 ) -> Option<Secret> {
     match (given(f, key), given(f, file_key)) {
         (Some(_), Some(at)) => {
             let message = format!("both {key} and {file_key} are given");
-            mistakes.add(&at.path, at.place(), message, "keep one");
+            errors.add(&at.path, at.place(), message, "keep one");
             None
         }
-        (Some(at), None) => at.text(mistakes).map(Secret::Given),
-        (None, Some(at)) => at.text(mistakes).map(Secret::File),
+        (Some(at), None) => at.text(errors).map(Secret::Given),
+        (None, Some(at)) => at.text(errors).map(Secret::File),
         (None, None) => None,
     }
 }

@@ -9,7 +9,7 @@ use regex::Regex;
 use super::scalars::text;
 use super::shape::Shape;
 use super::value::Type;
-use crate::mistakes::Mistakes;
+use crate::errors::ValidationErrors;
 use crate::read::{At, ENTRIES_MAX};
 
 /// A list that is limited only by the size of its file.
@@ -24,15 +24,15 @@ pub(crate) fn list_of<T: 'static>(
     item: Type<T>,
 ) -> Type<Vec<T>> {
     let shape = Shape::List { item: Box::new(item.shape), count: count.clone() };
-    Type::new(shape, move |at, mistakes| {
+    Type::new(shape, move |at, errors| {
         if let Value::Sequence(items) = &*at.node.value
             && !count.contains(&items.len())
         {
             let message = format!("{} {what} are given", items.len());
-            at.mistake(mistakes, message, format!("expected {}", count_text(&count)));
+            at.reject(errors, message, format!("expected {}", count_text(&count)));
         }
-        let items = at.items(mistakes);
-        Some(items.iter().take(*count.end()).filter_map(|at| (item.read)(at, mistakes)).collect())
+        let items = at.items(errors);
+        Some(items.iter().take(*count.end()).filter_map(|at| (item.read)(at, errors)).collect())
     })
 }
 
@@ -64,15 +64,15 @@ pub(crate) fn entries<T: 'static>(
     let pattern = keys.as_ref().map(|keys| keys.pattern);
     let shape = Shape::Map { value: Box::new(value.shape), keys: pattern, max };
     let keys = keys.map(|keys| (Regex::new(keys.pattern).expect("a valid pattern"), keys));
-    Type::new(shape, move |at, mistakes| {
+    Type::new(shape, move |at, errors| {
         let mut found = Vec::new();
-        for (key, at) in at.entries_up_to(max, mistakes)? {
+        for (key, at) in at.entries_up_to(max, errors)? {
             if let Some((pattern, keys)) = &keys
                 && !pattern.is_match(key)
             {
-                at.mistake(mistakes, format!("invalid {} {key:?}", keys.what), keys.hint);
+                at.reject(errors, format!("invalid {} {key:?}", keys.what), keys.hint);
             }
-            found.extend((value.read)(&at, mistakes).map(|value| (key.to_owned(), value)));
+            found.extend((value.read)(&at, errors).map(|value| (key.to_owned(), value)));
         }
         Some(found)
     })
@@ -98,7 +98,7 @@ pub(crate) fn either<T: 'static>(short: Type<T>, long: Type<T>) -> Type<T> {
     let Shape::Object(object) = long.shape else { panic!("the long form is a mapping") };
     let short = short.hint(format!("or write {{{}}}", object.keys().join(", ")));
     let shape = Shape::Either(Box::new(short.shape), Box::new(long.shape));
-    Type::new(shape, move |at: &At<'_>, mistakes: &mut Mistakes| {
-        if at.is_mapping() { (long.read)(at, mistakes) } else { (short.read)(at, mistakes) }
+    Type::new(shape, move |at: &At<'_>, errors: &mut ValidationErrors| {
+        if at.is_mapping() { (long.read)(at, errors) } else { (short.read)(at, errors) }
     })
 }

@@ -6,7 +6,7 @@ use probity_input::Node;
 
 use super::shape::{Absent, FieldShape, ObjectShape, Shape};
 use super::value::Type;
-use crate::mistakes::Mistakes;
+use crate::errors::ValidationErrors;
 use crate::read::{At, Fields};
 
 /// Defines the fields of a mapping, and a struct that holds their values.
@@ -26,7 +26,7 @@ use crate::read::{At, Fields};
 /// - The key is the field's name in camel case, unless `name as "key"` gives another.
 /// - The doc comment is the meaning in the documentation, which adds the range and the default.
 /// - A value that is absent or invalid is `None` in an `Option`, and otherwise its default or the
-///   empty value. So the lowering function runs after mistakes too, and can find further ones.
+///   empty value. So the lowering function runs after errors too, and can find further ones.
 /// - The name of a field that is read only to check it begins with `_`.
 macro_rules! fields {
     ($(#[$about:meta])* $vis:vis struct $name:ident {$(
@@ -35,14 +35,14 @@ macro_rules! fields {
     )+} $(rules [$($rule:expr),+ $(,)?])?) => {
         $(#[$about])*
         $vis struct $name {
-            #[allow(dead_code, reason = "not every lowering function finds mistakes")]
+            #[allow(dead_code, reason = "not every lowering function finds errors")]
             here: $crate::define::Here,
             $($field: $type,)+
         }
 
         const _: () = {
             use $crate::define::shape::ObjectShape;
-            use $crate::define::{Field, Here, Mistakes, Object};
+            use $crate::define::{Field, Here, ValidationErrors, Object};
 
             struct Definitions {
                 $($field: Field<$type>,)+
@@ -69,11 +69,14 @@ macro_rules! fields {
                     &DEFINED.1
                 }
 
-                fn read(fields: &mut $crate::read::Fields<'_>, mistakes: &mut Mistakes) -> Self {
+                fn read(
+                    fields: &mut $crate::read::Fields<'_>,
+                    errors: &mut ValidationErrors,
+                ) -> Self {
                     let (definitions, shape) = &*DEFINED;
                     $name {
-                        $($field: definitions.$field.read(fields, mistakes),)+
-                        here: Here::checked(fields, shape, mistakes),
+                        $($field: definitions.$field.read(fields, errors),)+
+                        here: Here::checked(fields, shape, errors),
                     }
                 }
             }
@@ -86,28 +89,28 @@ pub(crate) use fields;
 pub(crate) trait Object: 'static {
     fn shape() -> &'static ObjectShape;
     /// Reads the fields and checks the rules, but does not look for unknown keys.
-    fn read(fields: &mut Fields<'_>, mistakes: &mut Mistakes) -> Self;
+    fn read(fields: &mut Fields<'_>, errors: &mut ValidationErrors) -> Self;
 }
 
 /// A mapping with the fields `O`, which `lower` converts.
-pub(crate) fn object<O: Object, T: 'static>(lower: fn(O, &mut Mistakes) -> T) -> Type<T> {
-    Type::new(Shape::Object(O::shape()), move |at, mistakes| {
-        let mut fields = at.fields(mistakes)?;
-        let object = O::read(&mut fields, mistakes);
-        fields.finish(mistakes);
-        Some(lower(object, mistakes))
+pub(crate) fn object<O: Object, T: 'static>(lower: fn(O, &mut ValidationErrors) -> T) -> Type<T> {
+    Type::new(Shape::Object(O::shape()), move |at, errors| {
+        let mut fields = at.fields(errors)?;
+        let object = O::read(&mut fields, errors);
+        fields.finish(errors);
+        Some(lower(object, errors))
     })
 }
 
 /// Leaves the lowering of a mapping to the mapping around it.
-pub(crate) fn as_written<O>(object: O, _: &mut Mistakes) -> O {
+pub(crate) fn as_written<O>(object: O, _: &mut ValidationErrors) -> O {
     object
 }
 
 /// The fields `O` as part of the mapping that is being defined.
-pub(crate) fn inline<O: Object, T: 'static>(lower: fn(O, &mut Mistakes) -> T) -> Field<T> {
-    Field::new(Part::Inline(O::shape()), move |fields, _, mistakes| {
-        lower(O::read(fields, mistakes), mistakes)
+pub(crate) fn inline<O: Object, T: 'static>(lower: fn(O, &mut ValidationErrors) -> T) -> Field<T> {
+    Field::new(Part::Inline(O::shape()), move |fields, _, errors| {
+        lower(O::read(fields, errors), errors)
     })
 }
 
@@ -116,7 +119,8 @@ pub(crate) fn ignored(keys: &'static [&'static str]) -> Field<()> {
     Field::new(Part::Ignored(keys), move |fields, _, _| fields.ignore(keys))
 }
 
-type FieldReader<T> = Box<dyn Fn(&mut Fields<'_>, &'static str, &mut Mistakes) -> T + Send + Sync>;
+type FieldReader<T> =
+    Box<dyn Fn(&mut Fields<'_>, &'static str, &mut ValidationErrors) -> T + Send + Sync>;
 
 /// The definition of one field of a struct.
 pub(crate) struct Field<T> {
@@ -133,25 +137,25 @@ enum Part {
 }
 
 impl<T: 'static> Field<T> {
-    fn new(
-        part: Part,
-        read: impl Fn(&mut Fields<'_>, &'static str, &mut Mistakes) -> T + Send + Sync + 'static,
-    ) -> Field<T> {
+    fn new<R>(part: Part, read: R) -> Field<T>
+    where
+        R: Fn(&mut Fields<'_>, &'static str, &mut ValidationErrors) -> T + Send + Sync + 'static,
+    {
         Field { key: "", part: Some(part), read: Box::new(read) }
     }
 
     fn of<V: 'static>(value: Type<V>, finish: fn(Option<V>) -> T) -> Field<T> {
         let Type { shape, read, absent, default, is_switch } = value;
-        let is_required = matches!(absent, Absent::Mistake);
-        Field::new(Part::Key(shape, absent), move |fields, key, mistakes| {
+        let is_required = matches!(absent, Absent::ValidationError);
+        Field::new(Part::Key(shape, absent), move |fields, key, errors| {
             let at = if is_required {
-                fields.required(key, mistakes)
+                fields.required(key, errors)
             } else if is_switch {
-                fields.switch(key, mistakes)
+                fields.switch(key, errors)
             } else {
                 fields.get(key)
             };
-            finish(at.and_then(|at| read(&at, mistakes)).or_else(|| Some(default.as_ref()?())))
+            finish(at.and_then(|at| read(&at, errors)).or_else(|| Some(default.as_ref()?())))
         })
     }
 
@@ -166,8 +170,8 @@ impl<T: 'static> Field<T> {
         self
     }
 
-    pub(crate) fn read(&self, fields: &mut Fields<'_>, mistakes: &mut Mistakes) -> T {
-        (self.read)(fields, self.key, mistakes)
+    pub(crate) fn read(&self, fields: &mut Fields<'_>, errors: &mut ValidationErrors) -> T {
+        (self.read)(fields, self.key, errors)
     }
 }
 
@@ -210,7 +214,7 @@ impl<T: 'static> From<Type<T>> for Field<Option<T>> {
     }
 }
 
-/// The place of a mapping in its document, for the mistakes that a lowering function finds.
+/// The place of a mapping in its document, for the errors that a lowering function finds.
 ///
 /// A `key` can be a path below the mapping, such as `tls.maxVersion`, or empty for the mapping.
 pub(crate) struct Here {
@@ -226,10 +230,10 @@ impl Here {
     pub(crate) fn checked(
         fields: &Fields<'_>,
         shape: &'static ObjectShape,
-        mistakes: &mut Mistakes,
+        errors: &mut ValidationErrors,
     ) -> Here {
         let at = At { path: fields.path.clone(), node: fields.node() };
-        let broken = shape.rules.iter().filter(|rule| !rule.check(&at, mistakes)).count();
+        let broken = shape.rules.iter().filter(|rule| !rule.check(&at, errors)).count();
         Here { path: at.path, node: at.node.clone(), shape, keeps_rules: broken == 0 }
     }
 
@@ -248,22 +252,22 @@ impl Here {
         self.written(key).is_some_and(|node| !node.is_null())
     }
 
-    pub(crate) fn mistake(
+    pub(crate) fn reject(
         &self,
-        mistakes: &mut Mistakes,
+        errors: &mut ValidationErrors,
         key: &str,
         message: impl Into<String>,
         hint: impl Into<String>,
     ) {
         let (path, place) = self.at().locate(key);
-        mistakes.add(&path, place, message, hint);
+        errors.add(&path, place, message, hint);
     }
 
     /// Warns of each of the keys that has a value. `why` completes "has no effect".
-    pub(crate) fn warn_unused(&self, mistakes: &mut Mistakes, keys: &[&str], why: &str) {
+    pub(crate) fn warn_unused(&self, errors: &mut ValidationErrors, keys: &[&str], why: &str) {
         for key in keys.iter().filter(|key| self.has(key)) {
             let (path, place) = self.at().locate(key);
-            mistakes.warn(&path, place, &format!("has no effect {why}"), "remove it");
+            errors.warn(&path, place, &format!("has no effect {why}"), "remove it");
         }
     }
 }

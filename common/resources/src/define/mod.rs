@@ -20,4 +20,4 @@ pub(crate) use rules::{Counts, Rule};
 pub(crate) use scalars::*;
 pub(crate) use value::Type;
 
-pub(crate) use crate::mistakes::Mistakes;
+pub(crate) use crate::errors::ValidationErrors;

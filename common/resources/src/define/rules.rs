@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 
 use probity_input::{Node, Value, scalar};
 
-use crate::mistakes::Mistakes;
+use crate::errors::ValidationErrors;
 use crate::read::At;
 
 /// Limits how many of some keys a mapping has. A key that is written as `KEY: true` in a rule does
@@ -18,7 +18,7 @@ pub(crate) struct Rule {
     /// `0..=0`, `0..=1`, `1..=1`, or at least 1.
     pub(crate) count: RangeInclusive<usize>,
     pub(crate) counts: Counts,
-    /// The key at which the mistake is reported.
+    /// The key at which the error is reported.
     blamed: Option<&'static str>,
     /// `{key}` stands for the key that is too many.
     message: String,
@@ -102,7 +102,7 @@ impl Rule {
         Rule { counts, ..self }
     }
 
-    /// Reports the mistake at `key`.
+    /// Reports the error at `key`.
     pub(crate) fn at(self, key: &'static str) -> Rule {
         Rule { blamed: Some(key), ..self }
     }
@@ -134,8 +134,8 @@ impl Rule {
         }
     }
 
-    /// Returns whether the mapping keeps the rule, and reports a mistake if not.
-    pub(super) fn check(&self, mapping: &At<'_>, mistakes: &mut Mistakes) -> bool {
+    /// Returns whether the mapping keeps the rule, and reports an error if not.
+    pub(super) fn check(&self, mapping: &At<'_>, errors: &mut ValidationErrors) -> bool {
         let is_present = |key: &str, counts| Rule::is_present(key, counts, mapping.node);
         let mut present = self.keys.iter().copied().filter(|key| is_present(key, self.counts));
         let counts = self.counts.in_conditions();
@@ -147,7 +147,7 @@ impl Rule {
         let too_many = present.nth(*self.count.end()).filter(|_| *self.count.start() == 0);
         let too_many = Rule::split(too_many.unwrap_or_default()).0;
         let (path, place) = mapping.locate(self.blamed.unwrap_or(too_many));
-        mistakes.add(&path, place, self.message.replace("{key}", too_many), &self.hint);
+        errors.add(&path, place, self.message.replace("{key}", too_many), &self.hint);
         false
     }
 }

@@ -13,7 +13,7 @@ pub(crate) fn scalar<T: PartialEq + 'static>(
     shape: Shape,
     parse: impl Fn(&str) -> Result<T, String> + Send + Sync + 'static,
 ) -> Type<T> {
-    Type::new(shape, move |at, mistakes| at.parsed(mistakes, &parse))
+    Type::new(shape, move |at, errors| at.parsed(errors, &parse))
 }
 
 fn text_shape(format: Format, example: &'static str, range: String) -> Shape {
@@ -74,7 +74,7 @@ pub(crate) fn text() -> Type<String> {
 
 /// A text that is checked later, of which `example` is a valid one.
 pub(crate) fn text_like(example: &'static str) -> Type<String> {
-    Type::new(text_shape(Format::Any, example, String::new()), |at, mistakes| at.text(mistakes))
+    Type::new(text_shape(Format::Any, example, String::new()), |at, errors| at.text(errors))
 }
 
 /// The name of a resource or a namespace.
@@ -84,11 +84,11 @@ pub(crate) fn name() -> Type<String> {
 
 /// A regular expression.
 pub(crate) fn pattern() -> Type<String> {
-    Type::new(text_shape(Format::Any, "^ok", String::new()), |at, mistakes| at.regex(mistakes))
+    Type::new(text_shape(Format::Any, "^ok", String::new()), |at, errors| at.regex(errors))
 }
 
 pub(crate) fn flag() -> Type<bool> {
-    Type::new(Shape::Boolean, |at, mistakes| at.flag(mistakes))
+    Type::new(Shape::Boolean, |at, errors| at.flag(errors))
 }
 
 pub(crate) fn int(range: RangeInclusive<u32>) -> Type<u32> {
@@ -163,8 +163,8 @@ pub(crate) fn word(all: &[&'static str]) -> Type<String> {
 
 /// A value that keeps its JSON type.
 pub(crate) fn json(shape: JsonShape) -> Type<serde_json::Value> {
-    Type::new(Shape::Json(shape), move |at, mistakes| {
-        let json = at.json(mistakes);
+    Type::new(Shape::Json(shape), move |at, errors| {
+        let json = at.json(errors);
         let (fits, wanted) = match shape {
             JsonShape::Any => (true, ""),
             JsonShape::Number => (json.is_number(), "a number"),
@@ -175,7 +175,7 @@ pub(crate) fn json(shape: JsonShape) -> Type<serde_json::Value> {
             ),
         };
         if !fits {
-            at.mistake(mistakes, format!("invalid value {json}"), format!("expected {wanted}"));
+            at.reject(errors, format!("invalid value {json}"), format!("expected {wanted}"));
         }
         fits.then_some(json)
     })
@@ -188,9 +188,9 @@ pub(crate) fn note() -> Type<()> {
 
 /// A key that is known only to explain why it cannot be used.
 pub(crate) fn refused(message: &'static str, hint: &'static str) -> Type<()> {
-    Type::new(Shape::Refused, move |at, mistakes| {
+    Type::new(Shape::Refused, move |at, errors| {
         let key = at.path.rsplit('.').next().unwrap_or_default();
-        at.mistake(mistakes, message.replace("{key}", key), hint);
+        at.reject(errors, message.replace("{key}", key), hint);
         None
     })
 }

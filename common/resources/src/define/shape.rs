@@ -107,7 +107,7 @@ pub(crate) struct FieldShape {
 pub(crate) enum Absent {
     #[default]
     Nothing,
-    Mistake,
+    ValidationError,
     /// The same as this YAML.
     Value(&'static str),
     /// A default that depends on other fields, or that is applied later, in words.

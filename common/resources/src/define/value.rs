@@ -3,11 +3,11 @@
 use probity_input::tree;
 
 use super::shape::{Absent, Shape};
-use crate::mistakes::Mistakes;
+use crate::errors::ValidationErrors;
 use crate::read::At;
 
-/// A reader returns `None` after it has reported a mistake.
-type Reader<T> = Box<dyn Fn(&At<'_>, &mut Mistakes) -> Option<T> + Send + Sync>;
+/// A reader returns `None` after it has reported an error.
+type Reader<T> = Box<dyn Fn(&At<'_>, &mut ValidationErrors) -> Option<T> + Send + Sync>;
 
 /// The values that a field accepts, and how they are read as a `T`.
 pub(crate) struct Type<T> {
@@ -22,7 +22,7 @@ pub(crate) struct Type<T> {
 impl<T: 'static> Type<T> {
     pub(crate) fn new(
         shape: Shape,
-        read: impl Fn(&At<'_>, &mut Mistakes) -> Option<T> + Send + Sync + 'static,
+        read: impl Fn(&At<'_>, &mut ValidationErrors) -> Option<T> + Send + Sync + 'static,
     ) -> Type<T> {
         let (read, absent) = (Box::new(read), Absent::Nothing);
         Type { shape, read, absent, default: None, is_switch: false }
@@ -36,46 +36,46 @@ impl<T: 'static> Type<T> {
         self.shape
     }
 
-    pub(crate) fn read(&self, at: &At<'_>, mistakes: &mut Mistakes) -> Option<T> {
-        (self.read)(at, mistakes)
+    pub(crate) fn read(&self, at: &At<'_>, errors: &mut ValidationErrors) -> Option<T> {
+        (self.read)(at, errors)
     }
 
     /// Checks and converts a value after it was read. Call it before `or` and its like.
     pub(crate) fn then<U: 'static>(
         self,
-        convert: impl Fn(T, &At<'_>, &mut Mistakes) -> Option<U> + Send + Sync + 'static,
+        convert: impl Fn(T, &At<'_>, &mut ValidationErrors) -> Option<U> + Send + Sync + 'static,
     ) -> Type<U> {
         assert!(matches!(self.absent, Absent::Nothing) && !self.is_switch, "convert it first");
         let read = self.read;
-        Type::new(self.shape, move |at, mistakes| convert(read(at, mistakes)?, at, mistakes))
+        Type::new(self.shape, move |at, errors| convert(read(at, errors)?, at, errors))
     }
 
     pub(crate) fn map<U: 'static>(self, convert: fn(T) -> U) -> Type<U> {
         self.then(move |value, _, _| Some(convert(value)))
     }
 
-    /// Adds a hint to the mistakes of the value itself, but not to those of values inside it.
+    /// Adds a hint to the errors of the value itself, but not to those of values inside it.
     pub(crate) fn hint(self, hint: impl Into<String>) -> Type<T> {
         let (read, hint) = (self.read, hint.into());
-        let read = move |at: &At<'_>, mistakes: &mut Mistakes| {
-            mistakes.with_hint(&at.path, &hint, |mistakes| read(at, mistakes))
+        let read = move |at: &At<'_>, errors: &mut ValidationErrors| {
+            errors.with_hint(&at.path, &hint, |errors| read(at, errors))
         };
         Type { read: Box::new(read), ..self }
     }
 
     /// Reads the value only if `check` returns true. Otherwise, `check` has reported why, and the
     /// parts of the value cause no further messages.
-    pub(crate) fn guard(self, check: fn(&At<'_>, &mut Mistakes) -> bool) -> Type<T> {
+    pub(crate) fn guard(self, check: fn(&At<'_>, &mut ValidationErrors) -> bool) -> Type<T> {
         let read = self.read;
-        let read = move |at: &At<'_>, mistakes: &mut Mistakes| {
-            if check(at, mistakes) { read(at, mistakes) } else { None }
+        let read = move |at: &At<'_>, errors: &mut ValidationErrors| {
+            if check(at, errors) { read(at, errors) } else { None }
         };
         Type { read: Box::new(read), ..self }
     }
 
     /// The key must be given.
     pub(crate) fn required(self) -> Type<T> {
-        Type { absent: Absent::Mistake, ..self }
+        Type { absent: Absent::ValidationError, ..self }
     }
 
     /// An absent key means the same as this YAML.
@@ -101,17 +101,17 @@ impl<T: 'static> Type<T> {
     /// documentation evaluates all definitions.
     pub(crate) fn value_of(&self, yaml: &str) -> T {
         let documents = tree::parse(yaml, &mut tree::Remaining::default()).unwrap_or_default();
-        let mut mistakes = Mistakes::default();
-        let read = |node| self.read(&At { path: String::new(), node }, &mut mistakes);
+        let mut errors = ValidationErrors::default();
+        let read = |node| self.read(&At { path: String::new(), node }, &mut errors);
         match documents.first().and_then(read) {
-            Some(value) if mistakes.is_empty() => value,
-            Some(_) | None => panic!("invalid default {yaml:?}: {:?}", mistakes.into_problems()),
+            Some(value) if errors.is_empty() => value,
+            Some(_) | None => panic!("invalid default {yaml:?}: {:?}", errors.into_problems()),
         }
     }
 }
 
 impl<T: 'static> Type<Option<T>> {
-    /// For a conversion that returns `None` after a mistake.
+    /// For a conversion that returns `None` after an error.
     pub(crate) fn flatten(self) -> Type<T> {
         self.then(|value, _, _| value)
     }

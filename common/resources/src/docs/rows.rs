@@ -101,7 +101,7 @@ pub(super) fn default(field: &'static FieldShape) -> &'static str {
     match &field.absent {
         // The fields of a mapping show their own defaults.
         Absent::Nothing | Absent::Value("{}") => "",
-        Absent::Mistake => REQUIRED,
+        Absent::ValidationError => REQUIRED,
         Absent::Value(yaml) => yaml,
         Absent::Described(text) => text,
     }

@@ -172,7 +172,8 @@ fn object(shape: &'static ObjectShape, pointer: &str, keyword: &str, value: Valu
     let entry = |f: &'static FieldShape| (f.key.to_owned(), field(f, shape, pointer));
     let mut properties: Map<String, Value> = shape.fields.iter().map(|f| entry(f)).collect();
     properties.extend(shape.ignored.iter().map(|key| (key.to_string(), json!({"readOnly": true}))));
-    let required = shape.fields.iter().filter(|field| matches!(field.absent, Absent::Mistake));
+    let required =
+        shape.fields.iter().filter(|field| matches!(field.absent, Absent::ValidationError));
     let mut schema = json!({
         keyword: value,
         "properties": properties,
@@ -194,7 +195,7 @@ fn field(field: &'static FieldShape, object: &'static ObjectShape, parent: &str)
     // Where a key counts even without a value, null is a value, and not a number or a boolean.
     let counts_null =
         |rule: &Rule| matches!(rule.counts, Counts::Written) && rule.keys.contains(&field.key);
-    let needs_value = matches!(field.absent, Absent::Mistake)
+    let needs_value = matches!(field.absent, Absent::ValidationError)
         || matches!(field.shape, Shape::Boolean | Shape::Json(_))
             && object.all_rules().any(counts_null);
     let mut schema = schema(&field.shape, &pointer, !needs_value);
@@ -207,7 +208,7 @@ pub(super) fn description(field: &'static FieldShape) -> String {
     let text = rows::with_limits(field.text, &field.shape);
     match (&field.shape, &field.absent, rows::default(field)) {
         (Shape::Refused, ..) => "Not supported here.".to_owned(),
-        (_, Absent::Mistake, _) | (.., "") => text,
+        (_, Absent::ValidationError, _) | (.., "") => text,
         (.., default) => format!("{text} Default: {default}."),
     }
 }

@@ -71,7 +71,8 @@ fn untyped(shape: &Shape) -> Value {
         Shape::Map { value, .. } => schema["additionalProperties"] = typed(value),
         Shape::Object(object) => {
             for field in object.fields.iter().filter(|f| !matches!(f.shape, Shape::Refused)) {
-                let need = if matches!(field.absent, Absent::Mistake) { " Required." } else { "" };
+                let need =
+                    if matches!(field.absent, Absent::ValidationError) { " Required." } else { "" };
                 let mut property = typed(&field.shape);
                 property["description"] = json!(description(field) + need);
                 schema["properties"][field.key] = property;

@@ -98,21 +98,21 @@ impl ExperimentKind {
 
     /// Reads an object.
     pub fn parse(self, object: &serde_json::Value) -> Result<Experiment, Vec<Problem>> {
-        let mut mistakes = Mistakes::default();
-        mistakes.begin(self.name());
-        let read = self.read(&node_at(object, (1, 1)), &mut mistakes);
-        let problems = mistakes.into_problems();
+        let mut errors = ValidationErrors::default();
+        errors.begin(self.name());
+        let read = self.read(&node_at(object, (1, 1)), &mut errors);
+        let problems = errors.into_problems();
         match read {
             Some(experiment) if problems.is_empty() => Ok(experiment),
             Some(_) | None => Err(problems),
         }
     }
 
-    pub(super) fn read(self, node: &Node, mistakes: &mut Mistakes) -> Option<Experiment> {
-        let mut top = At { path: String::new(), node }.fields(mistakes)?;
-        let spec = top.required("spec", mistakes);
+    pub(super) fn read(self, node: &Node, errors: &mut ValidationErrors) -> Option<Experiment> {
+        let mut top = At { path: String::new(), node }.fields(errors)?;
+        let spec = top.required("spec", errors);
         top.ignore(&["apiVersion", "kind", "metadata", "status"]);
-        top.finish(mistakes);
-        self.spec().read(&spec?, mistakes)
+        top.finish(errors);
+        self.spec().read(&spec?, errors)
     }
 }

@@ -16,8 +16,8 @@ use probity_proto::v1::Resource;
 use serde_json::{Value as Json, json};
 
 use crate::docs::structural_schema;
+use crate::errors::ValidationErrors;
 use crate::made_nodes::{node_at, value_at, with_value};
-use crate::mistakes::Mistakes;
 use crate::read::At;
 
 /// The `apiVersion` of a manifest.
@@ -48,7 +48,7 @@ impl Manifests {
 
     /// Returns the document of a resource. `None` for an experiment, and for the objects of other
     /// programs, such as a Deployment.
-    pub(crate) fn convert(&mut self, tree: Node, mistakes: &mut Mistakes) -> Option<Node> {
+    pub(crate) fn convert(&mut self, tree: Node, errors: &mut ValidationErrors) -> Option<Node> {
         let (version, name) = (text_at(&tree, "apiVersion"), text_at(&tree, "kind"));
         let kind = ResourceKind::from_name(name);
         let experiment = ExperimentKind::ALL.into_iter().find(|kind| kind.name() == name);
@@ -61,23 +61,23 @@ impl Manifests {
         let place = tree.place_of("apiVersion");
         if version != API_VERSION {
             let message = format!("Kubernetes does not know {version:?}");
-            mistakes.add("apiVersion", place, message, format!("expected {API_VERSION}"));
+            errors.add("apiVersion", place, message, format!("expected {API_VERSION}"));
         }
-        check_metadata(&tree, mistakes);
+        check_metadata(&tree, errors);
         if let Some(kind) = experiment {
             self.experiments += 1;
-            kind.read(&tree, mistakes);
-            check_spec(&tree, &kind.schema(), mistakes);
+            kind.read(&tree, errors);
+            check_spec(&tree, &kind.schema(), errors);
             return None;
         }
         let Some(kind) = kind else { return Some(tree) };
         let schema = self.schemas.entry(kind.name()).or_insert_with(|| structural_schema(kind));
-        check_spec(&tree, schema, mistakes);
+        check_spec(&tree, schema, errors);
         Some(with_value(&tree, "apiVersion", node_at(&json!(kind.api_version()), place)))
     }
 
     /// Reports the fields that reach beyond a namespace that is not trusted.
-    pub(crate) fn confine(&self, resource: &Resource, tree: &Node, mistakes: &mut Mistakes) {
+    pub(crate) fn confine(&self, resource: &Resource, tree: &Node, errors: &mut ValidationErrors) {
         let Resource { namespace, spec: Some(spec), .. } = resource else { return };
         if self.trusted.contains(namespace) {
             return;
@@ -87,15 +87,15 @@ impl Manifests {
             let has_default = path.ends_with(".namespace") || path.ends_with(".namespaces");
             if !has_default || value_at(tree, &path).is_some() {
                 let hint = "if the operator trusts the namespace, pass --trusted-namespaces";
-                mistakes.add(&path, tree.place_of(&path), message, hint);
+                errors.add(&path, tree.place_of(&path), message, hint);
             }
         }
     }
 }
 
-fn check_metadata(tree: &Node, mistakes: &mut Mistakes) {
+fn check_metadata(tree: &Node, errors: &mut ValidationErrors) {
     let mut report =
-        |path: &str, message, hint| mistakes.add(path, tree.place_of(path), message, hint);
+        |path: &str, message, hint| errors.add(path, tree.place_of(path), message, hint);
     let name = text_at(tree, "metadata.name");
     let has_name = !name.is_empty() || value_at(tree, "metadata.generateName").is_some();
     if !has_name || !name.bytes().all(|b| matches!(b, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.')) {
@@ -107,31 +107,31 @@ fn check_metadata(tree: &Node, mistakes: &mut Mistakes) {
     for path in ["metadata.labels", "metadata.annotations"] {
         if let Some(node) = value_at(tree, path) {
             let texts = json!({"additionalProperties": {"type": "string"}});
-            check_types(&At { path: path.to_owned(), node }, &texts, mistakes);
+            check_types(&At { path: path.to_owned(), node }, &texts, errors);
         }
     }
 }
 
-fn check_spec(tree: &Node, schema: &Json, mistakes: &mut Mistakes) {
+fn check_spec(tree: &Node, schema: &Json, errors: &mut ValidationErrors) {
     if let Some(node) = tree.get("spec") {
-        check_types(&At { path: "spec".to_owned(), node }, &schema["properties"]["spec"], mistakes);
+        check_types(&At { path: "spec".to_owned(), node }, &schema["properties"]["spec"], errors);
     }
 }
 
-fn check_types(at: &At<'_>, schema: &Json, mistakes: &mut Mistakes) {
+fn check_types(at: &At<'_>, schema: &Json, errors: &mut ValidationErrors) {
     let found = match &*at.node.value {
         Value::Mapping(entries) => {
             for (key, _, node) in entries {
                 let inner =
                     schema["properties"].get(key).unwrap_or(&schema["additionalProperties"]);
-                check_types(&At { path: format!("{}.{key}", at.path), node }, inner, mistakes);
+                check_types(&At { path: format!("{}.{key}", at.path), node }, inner, errors);
             }
             "object"
         }
         Value::Sequence(items) => {
             for (i, node) in items.iter().enumerate() {
                 let item = At { path: format!("{}[{i}]", at.path), node };
-                check_types(&item, &schema["items"], mistakes);
+                check_types(&item, &schema["items"], errors);
             }
             "array"
         }
@@ -141,10 +141,10 @@ fn check_types(at: &At<'_>, schema: &Json, mistakes: &mut Mistakes) {
     match schema["type"].as_str() {
         Some(wanted) if wanted != found => {
             let message = format!("has the type {found} in Kubernetes");
-            at.mistake(mistakes, message, format!("expected {wanted}"));
+            at.reject(errors, message, format!("expected {wanted}"));
         }
         None if found == "boolean" && !matches!(at.node.text(), Some("true" | "false")) => {
-            at.mistake(mistakes, "kubectl turns this into true or false", "put it in quotes");
+            at.reject(errors, "kubectl turns this into true or false", "put it in quotes");
         }
         Some(_) | None => {}
     }

@@ -61,32 +61,30 @@ fields! {
     }
 }
 
-fn policy_name(f: PolicyMetadataFields, mistakes: &mut Mistakes) -> String {
-    check_rule_name(&f.name, &f.here, mistakes);
+fn policy_name(f: PolicyMetadataFields, errors: &mut ValidationErrors) -> String {
+    check_rule_name(&f.name, &f.here, errors);
     f.name
 }
 
 /// The `alertPolicies` of an SLO.
 pub(super) fn uses() -> Type<Vec<AlertPolicyUse>> {
-    list_of(0..=POLICIES_MAX, "policies", object(as_written::<UseFields>)).then(
-        |all, _, mistakes| {
-            let mut uses: Vec<AlertPolicyUse> = Vec::new();
-            for f in all.into_iter().filter(|f| f.here.keeps_rules) {
-                warn_beside_reference(&f.here, "alertPolicyRef", mistakes);
-                let name = f.alert_policy_ref.or(f.metadata).unwrap_or_default();
-                if !name.is_empty() && uses.iter().any(|earlier| earlier.name == name) {
-                    f.here.mistake(mistakes, "", format!("policy {name:?} is given twice"), "");
-                }
-                uses.push(AlertPolicyUse { name, inline: f.spec });
+    list_of(0..=POLICIES_MAX, "policies", object(as_written::<UseFields>)).then(|all, _, errors| {
+        let mut uses: Vec<AlertPolicyUse> = Vec::new();
+        for f in all.into_iter().filter(|f| f.here.keeps_rules) {
+            warn_beside_reference(&f.here, "alertPolicyRef", errors);
+            let name = f.alert_policy_ref.or(f.metadata).unwrap_or_default();
+            if !name.is_empty() && uses.iter().any(|earlier| earlier.name == name) {
+                f.here.reject(errors, "", format!("policy {name:?} is given twice"), "");
             }
-            Some(uses)
-        },
-    )
+            uses.push(AlertPolicyUse { name, inline: f.spec });
+        }
+        Some(uses)
+    })
 }
 
-fn warn_beside_reference(here: &Here, key: &str, mistakes: &mut Mistakes) {
+fn warn_beside_reference(here: &Here, key: &str, errors: &mut ValidationErrors) {
     if here.has(key) && here.keeps_rules {
-        here.warn_unused(mistakes, &["metadata"], &format!("beside {key}"));
+        here.warn_unused(errors, &["metadata"], &format!("beside {key}"));
     }
 }
 
@@ -116,20 +114,20 @@ pub(crate) fn policy_spec() -> Type<AlertPolicySpec> {
     object(policy)
 }
 
-fn policy(mut f: PolicyFields, mistakes: &mut Mistakes) -> AlertPolicySpec {
+fn policy(mut f: PolicyFields, errors: &mut ValidationErrors) -> AlertPolicySpec {
     if !f.alert_when_resolved {
         let why = "because receivers always learn of the end of an alert";
-        f.here.warn_unused(mistakes, &["alertWhenResolved"], why);
+        f.here.warn_unused(errors, &["alertWhenResolved"], why);
     }
     if !f.alert_when_breaching {
-        f.here.warn_unused(mistakes, &["conditions"], "with alertWhenBreaching: false");
+        f.here.warn_unused(errors, &["conditions"], "with alertWhenBreaching: false");
     }
     let written = f.here.written("conditions").filter(|node| !node.is_null());
     let is_empty = written.is_none_or(|node| node.items().is_ok_and(<[Node]>::is_empty));
     if is_empty && !f.alert_when_no_data {
         let (path, place) = f.here.at().locate("");
         let hint = "add a condition, or alertWhenNoData: true";
-        mistakes.warn(&path, place, "has no condition, so it never alerts", hint);
+        errors.warn(&path, place, "has no condition, so it never alerts", hint);
     }
     let mut spec = AlertPolicySpec {
         description: f.description,
@@ -169,9 +167,9 @@ fields! {
 
 fn condition_entry(
     f: ConditionEntryFields,
-    mistakes: &mut Mistakes,
+    errors: &mut ValidationErrors,
 ) -> Option<Entry<AlertConditionSpec>> {
-    warn_beside_reference(&f.here, "conditionRef", mistakes);
+    warn_beside_reference(&f.here, "conditionRef", errors);
     f.condition_ref.map(Entry::Named).or(f.spec.map(Entry::Inline))
 }
 
@@ -197,14 +195,14 @@ pub(crate) fn condition_spec() -> Type<AlertConditionSpec> {
 
 /// Warns of a condition of another kind. Its other keys are skipped, because their meaning is
 /// unknown.
-fn is_burn_rate(at: &At<'_>, mistakes: &mut Mistakes) -> bool {
+fn is_burn_rate(at: &At<'_>, errors: &mut ValidationErrors) -> bool {
     let kind = at.node.get("kind").filter(|node| !node.is_null()).and_then(Node::text);
     let Some(kind) = kind.filter(|kind| !kind.eq_ignore_ascii_case("burnrate")) else {
         return true;
     };
     let (path, place) = at.locate("kind");
     let message = format!("a condition of the kind {kind:?} never alerts");
-    mistakes.warn(&path, place, &message, "expected burnrate");
+    errors.warn(&path, place, &message, "expected burnrate");
     false
 }
 
@@ -224,12 +222,12 @@ fields! {
     }
 }
 
-fn burn_rate(f: BurnRateFields, mistakes: &mut Mistakes) -> Option<AlertConditionSpec> {
+fn burn_rate(f: BurnRateFields, errors: &mut ValidationErrors) -> Option<AlertConditionSpec> {
     let op = if f.here.has("op") { f.op? } else { Comparison::Gte };
     let burn_rate_milli = match (op, f.threshold?) {
         (Comparison::Gte, 0) => {
             let message = "a burn rate of 0 always fires";
-            f.here.mistake(mistakes, "threshold", message, "expected for example 14.4");
+            f.here.reject(errors, "threshold", message, "expected for example 14.4");
             0
         }
         (Comparison::Gte, milli) => milli,
@@ -237,7 +235,7 @@ fn burn_rate(f: BurnRateFields, mistakes: &mut Mistakes) -> Option<AlertConditio
         (Comparison::Lt | Comparison::Lte, _) => {
             let (path, place) = f.here.at().locate("op");
             let message = "the condition never alerts, because a low burn rate is not a failure";
-            mistakes.warn(&path, place, message, "write gte to alert on a high burn rate");
+            errors.warn(&path, place, message, "write gte to alert on a high burn rate");
             0
         }
     };
@@ -267,9 +265,9 @@ fields! {
 
 fn target_entry(
     f: TargetEntryFields,
-    mistakes: &mut Mistakes,
+    errors: &mut ValidationErrors,
 ) -> Option<Entry<NotificationTargetSpec>> {
-    warn_beside_reference(&f.here, "targetRef", mistakes);
+    warn_beside_reference(&f.here, "targetRef", errors);
     f.target_ref.map(Entry::Named).or(f.spec.map(Entry::Inline))
 }
 

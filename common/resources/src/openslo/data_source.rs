@@ -40,12 +40,12 @@ impl SourceType {
 
 /// Refuses a mapping whose `type` is that of another vendor. The caller then skips the other keys,
 /// which have that vendor's meaning.
-pub(super) fn has_known_type(at: &At<'_>, mistakes: &mut Mistakes) -> bool {
+pub(super) fn has_known_type(at: &At<'_>, errors: &mut ValidationErrors) -> bool {
     let written = at.node.get("type").filter(|node| !node.is_null()).and_then(Node::text);
     let Some(Err(message)) = written.map(SourceType::parse) else { return true };
     let (path, place) = at.locate("type");
     let hint = "expected Prometheus, which is also the type for Thanos, Mimir and VictoriaMetrics";
-    mistakes.add_once(&path, place, &message, hint);
+    errors.add_once(&path, place, &message, hint);
     false
 }
 
@@ -79,13 +79,13 @@ fn prometheus(text: &str) -> Result<(), String> {
 /// The examples of OpenSLO's SDK write the mapping as the only item of a list.
 fn connection_details() -> Type<DataSourceSpec> {
     let mapping = object(connection);
-    Type::new(object(connection).into_shape(), move |at, mistakes| match &*at.node.value {
+    Type::new(object(connection).into_shape(), move |at, errors| match &*at.node.value {
         Value::Sequence(items) if items.len() == 1 => {
             let message = "is a list, and is read as its only item";
-            mistakes.warn(&at.path, at.place(), message, "write a mapping");
-            mapping.read(at.items(mistakes).first()?, mistakes)
+            errors.warn(&at.path, at.place(), message, "write a mapping");
+            mapping.read(at.items(errors).first()?, errors)
         }
-        Value::Sequence(_) | Value::Mapping(_) | Value::Scalar(..) => mapping.read(at, mistakes),
+        Value::Sequence(_) | Value::Mapping(_) | Value::Scalar(..) => mapping.read(at, errors),
     })
 }
 
@@ -123,7 +123,7 @@ fields! {
     rules [Rule::one_of("way to authenticate", &["bearer", "basic", "oauth2"])]
 }
 
-fn connection(f: ConnectionFields, mistakes: &mut Mistakes) -> DataSourceSpec {
+fn connection(f: ConnectionFields, errors: &mut ValidationErrors) -> DataSourceSpec {
     let (headers, secret_headers) = f.headers;
     let mut own_headers = OWN_HEADERS.to_vec();
     if f.auth.is_some() {
@@ -134,10 +134,10 @@ fn connection(f: ConnectionFields, mistakes: &mut Mistakes) -> DataSourceSpec {
     }
     let names = headers.iter().map(|h| &h.name).chain(secret_headers.iter().map(|h| &h.name));
     for name in names.filter(|name| own_headers.contains(&name.as_str())) {
-        f.here.mistake(mistakes, "headers", format!("Probity sets {name} itself"), "remove it");
+        f.here.reject(errors, "headers", format!("Probity sets {name} itself"), "remove it");
     }
     for name in f.parameters.keys().filter(|name| OWN_PARAMETERS.contains(&name.as_str())) {
-        f.here.mistake(mistakes, "parameters", format!("Probity sets {name} itself"), "remove it");
+        f.here.reject(errors, "parameters", format!("Probity sets {name} itself"), "remove it");
     }
     let (auth, oauth2) = f.auth.map(|f| (f.bearer.or(f.basic), f.oauth2)).unwrap_or_default();
     DataSourceSpec {
@@ -188,7 +188,7 @@ fields! {
     }
 }
 
-fn oauth2(f: OAuth2Fields, _: &mut Mistakes) -> OAuth2ClientCredentials {
+fn oauth2(f: OAuth2Fields, _: &mut ValidationErrors) -> OAuth2ClientCredentials {
     OAuth2ClientCredentials {
         token_url: f.token_url,
         client_id: f.client_id,

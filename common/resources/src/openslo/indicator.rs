@@ -26,7 +26,7 @@ fn description() -> Type<String> {
     note().then(|(), at, _| Some(at.scalar().unwrap_or_default().to_owned()))
 }
 
-/// The `spec` of an SLI. After a mistake, it can lack its kind.
+/// The `spec` of an SLI. After an error, it can lack its kind.
 pub(crate) fn spec() -> Type<IndicatorSpec> {
     object(|f: IndicatorFields, _| IndicatorSpec {
         description: f.description.unwrap_or_default(),
@@ -102,16 +102,16 @@ fields! {
     ]
 }
 
-fn ratio(f: RatioFields, mistakes: &mut Mistakes) -> Option<Kind> {
+fn ratio(f: RatioFields, errors: &mut ValidationErrors) -> Option<Kind> {
     if !f.here.keeps_rules {
         return None;
     }
     if f.here.has("raw") {
-        f.here.warn_unused(mistakes, &["counter"], "with raw");
+        f.here.warn_unused(errors, &["counter"], "with raw");
         let raw = RawIndicator { ratio: f.raw, is_failure: f.raw_type };
         return Some(as_events(&raw).map_or(Kind::Raw(raw), Kind::Ratio));
     }
-    f.here.warn_unused(mistakes, &["rawType"], "without raw");
+    f.here.warn_unused(errors, &["rawType"], "without raw");
     let is_bad = f.bad.is_some();
     let part = f.good.or(f.bad.map(|bad| Metric::Query(Box::new(bad))));
     match (part?, f.total?) {
@@ -121,18 +121,18 @@ fn ratio(f: RatioFields, mistakes: &mut Mistakes) -> Option<Kind> {
         }
         (Metric::Runs(good, _), Metric::Runs(total, here)) => {
             if !f.counter {
-                f.here.warn_unused(mistakes, &["counter"], "because a probe always counts runs");
+                f.here.warn_unused(errors, &["counter"], "because a probe always counts runs");
             }
             if total.probe != good.probe && !total.probe.is_empty() {
                 let message =
                     format!("good uses probe {:?}, but total uses {:?}", good.probe, total.probe);
-                here.mistake(mistakes, "probe", message, "both must use the same probe");
+                here.reject(errors, "probe", message, "both must use the same probe");
             }
             Some(Kind::Probe(good))
         }
         (Metric::Query(_), Metric::Runs(..)) | (Metric::Runs(..), Metric::Query(_)) => {
             let hint = "use queries for both, or one probe for good and total";
-            f.here.mistake(mistakes, "total", "a ratio cannot mix a probe and a query", hint);
+            f.here.reject(errors, "total", "a ratio cannot mix a probe and a query", hint);
             None
         }
     }

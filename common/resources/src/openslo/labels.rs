@@ -16,16 +16,16 @@ pub(crate) fn labels() -> Type<BTreeMap<String, String>> {
     map_of(ENTRIES_MAX, None, Type::new(shape, value))
 }
 
-fn value(at: &At<'_>, mistakes: &mut Mistakes) -> Option<String> {
+fn value(at: &At<'_>, errors: &mut ValidationErrors) -> Option<String> {
     if !matches!(&*at.node.value, Value::Sequence(_)) {
-        return at.text(mistakes);
+        return at.text(errors);
     }
-    let items: Vec<String> = at.items(mistakes).iter().filter_map(|at| at.text(mistakes)).collect();
+    let items: Vec<String> = at.items(errors).iter().filter_map(|at| at.text(errors)).collect();
     let joined = items.join(SEPARATOR);
     if items.len() > 1 {
         let message = format!("is a list, and becomes the one value {joined:?}");
-        mistakes.warn(&at.path, at.place(), &message, "a selector must match this whole value");
+        errors.warn(&at.path, at.place(), &message, "a selector must match this whole value");
     }
-    mistakes.readings.insert(at.path.clone(), Reading::Joined);
+    errors.readings.insert(at.path.clone(), Reading::Joined);
     Some(joined)
 }

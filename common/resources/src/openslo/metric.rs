@@ -38,16 +38,16 @@ pub(super) fn query() -> Type<MetricQuery> {
 }
 
 /// Refuses the form of v1alpha with one message, instead of one for each of its keys.
-fn has_metric_source(at: &At<'_>, mistakes: &mut Mistakes) -> bool {
+fn has_metric_source(at: &At<'_>, errors: &mut ValidationErrors) -> bool {
     if at.node.get("metricSource").is_some() || at.node.get("query").is_none() {
         return true;
     }
     let hint = "write metricSource: {type: Prometheus, spec: {query: ...}}";
-    mistakes.add_once(&at.path, at.place(), "has a query outside of metricSource", hint);
+    errors.add_once(&at.path, at.place(), "has a query outside of metricSource", hint);
     false
 }
 
-fn is_not_a_probe(at: &At<'_>, mistakes: &mut Mistakes) -> bool {
+fn is_not_a_probe(at: &At<'_>, errors: &mut ValidationErrors) -> bool {
     if at.node.get("type").and_then(Node::text).map(SourceType::parse)
         != Some(Ok(SourceType::Probe))
     {
@@ -56,7 +56,7 @@ fn is_not_a_probe(at: &At<'_>, mistakes: &mut Mistakes) -> bool {
     let (path, place) = at.locate("type");
     let hint = "write a ratioMetric with good and total; for a limit on latency, add maxDuration \
                 to good";
-    mistakes.add(&path, place, "a probe gives only good runs and all runs", hint);
+    errors.add(&path, place, "a probe gives only good runs and all runs", hint);
     false
 }
 
@@ -64,7 +64,7 @@ fields! {
     struct GoodMetricFields {
         /// The source of the good events.
         metric_source: Option<Metric> =
-            object(|f: GoodSourceFields, mistakes| metric(f.source, f.spec?, mistakes))
+            object(|f: GoodSourceFields, errors| metric(f.source, f.spec?, errors))
                 .flatten()
                 .guard(has_known_type)
                 .required(),
@@ -75,7 +75,7 @@ fields! {
     struct TotalMetricFields {
         /// The source of all events.
         metric_source: Option<Metric> =
-            object(|f: TotalSourceFields, mistakes| metric(f.source, f.spec?, mistakes))
+            object(|f: TotalSourceFields, errors| metric(f.source, f.spec?, errors))
                 .flatten()
                 .guard(has_known_type)
                 .required(),
@@ -132,8 +132,8 @@ fields! {
         .hint("expected Prometheus or probity, or metricSourceRef instead")]
 }
 
-/// Returns nothing if a mistake leaves the type open.
-fn source(f: SourceFields, _: &mut Mistakes) -> Option<SourceFields> {
+/// Returns nothing if an error leaves the type open.
+fn source(f: SourceFields, _: &mut ValidationErrors) -> Option<SourceFields> {
     let is_valid = f.here.keeps_rules && f.r#type.is_some() == f.here.has("type");
     is_valid.then_some(f)
 }
@@ -171,8 +171,8 @@ pub(crate) fn promql() -> Type<String> {
     parsed(parse, "sum(http_requests_total)")
 }
 
-fn query_fields(f: QueryFields, mistakes: &mut Mistakes) -> QueryFields {
-    f.here.warn_unused(mistakes, &["queryType", "source"], "because metricSource has the type");
+fn query_fields(f: QueryFields, errors: &mut ValidationErrors) -> QueryFields {
+    f.here.warn_unused(errors, &["queryType", "source"], "because metricSource has the type");
     f
 }
 
@@ -217,14 +217,14 @@ struct Selection {
     probe_options: &'static [&'static str],
 }
 
-fn good_selection(f: GoodFields, _: &mut Mistakes) -> Option<Selection> {
+fn good_selection(f: GoodFields, _: &mut ValidationErrors) -> Option<Selection> {
     let runs = ProbeIndicator { probe: f.probe, max_duration_us: f.max_duration };
     let probe_options = &["outcome", "maxDuration"];
     let selection = Selection { here: f.here, query: f.query, runs, probe_options };
     Some(selection).filter(|selection| selection.here.keeps_rules)
 }
 
-fn total_selection(f: TotalFields, _: &mut Mistakes) -> Option<Selection> {
+fn total_selection(f: TotalFields, _: &mut ValidationErrors) -> Option<Selection> {
     let runs = ProbeIndicator { probe: f.probe, max_duration_us: 0 };
     let selection = Selection { here: f.here, query: f.query, runs, probe_options: &["unit"] };
     Some(selection).filter(|selection| selection.here.keeps_rules)
@@ -233,42 +233,46 @@ fn total_selection(f: TotalFields, _: &mut Mistakes) -> Option<Selection> {
 fn metric(
     source: Option<SourceFields>,
     spec: Selection,
-    mistakes: &mut Mistakes,
+    errors: &mut ValidationErrors,
 ) -> Option<Metric> {
     let source = source?;
     let (path, place) = source.here.at().locate("type");
     match (source.r#type.unwrap_or(SourceType::Prometheus), spec.here.has("probe")) {
         (SourceType::Probe, true) => {
-            source.here.warn_unused(mistakes, &["metricSourceRef"], "with a probe");
-            spec.here.warn_unused(mistakes, QUERY_OPTIONS, "with a probe");
+            source.here.warn_unused(errors, &["metricSourceRef"], "with a probe");
+            spec.here.warn_unused(errors, QUERY_OPTIONS, "with a probe");
             return Some(Metric::Runs(spec.runs, spec.here));
         }
         (SourceType::Prometheus, false) => {
-            spec.here.warn_unused(mistakes, spec.probe_options, "with a query");
-            return Some(Metric::Query(Box::new(metric_query(&source, spec.query, mistakes))));
+            spec.here.warn_unused(errors, spec.probe_options, "with a query");
+            return Some(Metric::Query(Box::new(metric_query(&source, spec.query, errors))));
         }
         (SourceType::Probe, false) => {
-            mistakes.add_once(&path, place, "a query needs another type", "expected Prometheus");
+            errors.add_once(&path, place, "a query needs another type", "expected Prometheus");
         }
         (SourceType::Prometheus, true) => {
-            mistakes.add_once(&path, place, "a probe needs another type", "expected probity");
+            errors.add_once(&path, place, "a probe needs another type", "expected probity");
         }
     }
     None
 }
 
-fn metric_query(source: &SourceFields, f: QueryFields, mistakes: &mut Mistakes) -> MetricQuery {
+fn metric_query(
+    source: &SourceFields,
+    f: QueryFields,
+    errors: &mut ValidationErrors,
+) -> MetricQuery {
     let query = if f.query.is_empty() { f.promql } else { f.query };
     if let Some(name) = &source.metric_source_ref {
         if let Err(message) = read::name(name) {
             let (path, place) = source.here.at().locate("metricSourceRef");
-            mistakes.add_once(&path, place, &message, "");
+            errors.add_once(&path, place, &message, "");
         }
-        f.here.warn_unused(mistakes, QUERY_OPTIONS, "beside metricSourceRef");
+        f.here.warn_unused(errors, QUERY_OPTIONS, "beside metricSourceRef");
         return MetricQuery { query, source: name.clone(), connection: None };
     }
     if !f.here.has("url") {
-        f.here.warn_unused(mistakes, &["tenant"], "without url");
+        f.here.warn_unused(errors, &["tenant"], "without url");
     }
     let connection =
         f.url.map(|url| DataSourceSpec { url, tenant: f.tenant, ..DataSourceSpec::default() });

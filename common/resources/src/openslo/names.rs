@@ -20,11 +20,11 @@ pub(super) fn reference(example: &'static str) -> Type<String> {
     parsed(|text| Ok(parse(text).unwrap_or_else(|_| text.to_owned())), example).then(note_spelling)
 }
 
-fn note_spelling(name: String, at: &At<'_>, mistakes: &mut Mistakes) -> Option<String> {
+fn note_spelling(name: String, at: &At<'_>, errors: &mut ValidationErrors) -> Option<String> {
     if at.scalar() != Some(&name) {
         let message = format!("is read as {name:?}");
-        mistakes.warn(&at.path, at.place(), &message, "a name has only a-z, 0-9 and -");
-        mistakes.readings.insert(at.path.clone(), Reading::Respelled(name.clone()));
+        errors.warn(&at.path, at.place(), &message, "a name has only a-z, 0-9 and -");
+        errors.readings.insert(at.path.clone(), Reading::Respelled(name.clone()));
     }
     Some(name)
 }

@@ -122,18 +122,18 @@ pub(super) struct Context<'s> {
 pub(super) fn lower(
     all: Vec<ObjectiveFields>,
     slo: &Context<'_>,
-    mistakes: &mut Mistakes,
+    errors: &mut ValidationErrors,
 ) -> Vec<ObjectiveSpec> {
     let is_composite = all.iter().any(|f| f.indicator.key.is_some());
-    check_indicators(&all, is_composite, slo, mistakes);
+    check_indicators(&all, is_composite, slo, errors);
     let lower = |f: ObjectiveFields| {
         if !is_composite {
-            f.here.warn_unused(mistakes, &["compositeWeight"], "outside of a composite");
+            f.here.warn_unused(errors, &["compositeWeight"], "outside of a composite");
         }
-        let target_ppm = target(&f, mistakes);
+        let target_ppm = target(&f, errors);
         let indicator = if is_composite { &f.indicator } else { slo.indicator };
-        let threshold = threshold(&f, indicator, mistakes);
-        let (slice_us, slice_target_ppm) = slices(&f, slo, mistakes);
+        let threshold = threshold(&f, indicator, errors);
+        let (slice_us, slice_target_ppm) = slices(&f, slo, errors);
         ObjectiveSpec {
             display_name: f.display_name,
             target_ppm,
@@ -152,28 +152,28 @@ fn check_indicators(
     all: &[ObjectiveFields],
     is_composite: bool,
     slo: &Context<'_>,
-    mistakes: &mut Mistakes,
+    errors: &mut ValidationErrors,
 ) {
     let hint = "give indicator or indicatorRef either to the SLO, or to each of its objectives";
     match (slo.indicator.key, is_composite) {
         (Some(_), false) => {}
         (Some(key), true) => {
-            slo.here.mistake(mistakes, key, "an objective also has an indicator", hint);
+            slo.here.reject(errors, key, "an objective also has an indicator", hint);
         }
         // Without valid objectives, it is unknown whether the SLO is a composite.
         (None, false) if all.is_empty() => {}
-        (None, false) => slo.here.mistake(mistakes, "indicator", "is missing", hint),
+        (None, false) => slo.here.reject(errors, "indicator", "is missing", hint),
         (None, true) => {
             for f in all.iter().filter(|f| f.indicator.key.is_none()) {
-                f.here.mistake(mistakes, "indicator", "is missing", hint);
+                f.here.reject(errors, "indicator", "is missing", hint);
             }
         }
     }
 }
 
-fn target(f: &ObjectiveFields, mistakes: &mut Mistakes) -> u32 {
+fn target(f: &ObjectiveFields, errors: &mut ValidationErrors) -> u32 {
     if f.target.is_some() {
-        f.here.warn_unused(mistakes, &["targetPercent"], "beside target");
+        f.here.warn_unused(errors, &["targetPercent"], "beside target");
     }
     let ppm = f.target.or(f.target_percent);
     if ppm.is_some_and(|ppm| !(1..1_000_000).contains(&ppm)) {
@@ -181,7 +181,7 @@ fn target(f: &ObjectiveFields, mistakes: &mut Mistakes) -> u32 {
             Some(_) => ("target", "an objective must be above 0 and below 1", "0.999"),
             None => ("targetPercent", "an objective must be above 0 and below 100", "99.9"),
         };
-        f.here.mistake(mistakes, key, message, format!("expected for example {hint}"));
+        f.here.reject(errors, key, message, format!("expected for example {hint}"));
     }
     ppm.unwrap_or_default()
 }
@@ -189,28 +189,28 @@ fn target(f: &ObjectiveFields, mistakes: &mut Mistakes) -> u32 {
 fn threshold(
     f: &ObjectiveFields,
     indicator: &IndicatorUse,
-    mistakes: &mut Mistakes,
+    errors: &mut ValidationErrors,
 ) -> Option<Threshold> {
     let keys = ["op", "value"];
     let missing = keys.into_iter().find(|key| !f.here.has(key));
     match (indicator.inline.as_ref().and_then(|inline| inline.kind.as_ref()), missing) {
         (Some(Kind::Probe(_) | Kind::Ratio(_) | Kind::Raw(_)), _) => {
-            f.here.warn_unused(mistakes, &keys, "without thresholdMetric");
+            f.here.warn_unused(errors, &keys, "without thresholdMetric");
             return None;
         }
         (Some(Kind::Threshold(_)), Some(key)) => {
             let hint = "thresholdMetric needs op and value, for example op: lt and value: 0.5";
-            f.here.mistake(mistakes, key, "is missing", hint);
+            f.here.reject(errors, key, "is missing", hint);
         }
         // The core knows the kind of an SLI that is given by its name.
-        (None, Some(key)) => f.here.warn_unused(mistakes, &keys, &format!("without {key}")),
+        (None, Some(key)) => f.here.warn_unused(errors, &keys, &format!("without {key}")),
         (Some(Kind::Threshold(_)) | None, None) => {}
     }
     Some(Threshold { op: f.op?.into(), limit: f.value.clone()? })
 }
 
 /// Returns the length of a slice, and its target.
-fn slices(f: &ObjectiveFields, slo: &Context<'_>, mistakes: &mut Mistakes) -> (u64, u32) {
+fn slices(f: &ObjectiveFields, slo: &Context<'_>, errors: &mut ValidationErrors) -> (u64, u32) {
     const WINDOW: &str = "timeSliceWindow";
     const TARGET: &str = "timeSliceTarget";
     let (name, needed, unused, slices): (_, &[&str], &[&str], _) = match slo.method {
@@ -223,13 +223,13 @@ fn slices(f: &ObjectiveFields, slo: &Context<'_>, mistakes: &mut Mistakes) -> (u
             ("RatioTimeslices", &[WINDOW], &[TARGET], (f.time_slice_window, 0))
         }
     };
-    f.here.warn_unused(mistakes, unused, &format!("with the budgeting method {name}"));
+    f.here.warn_unused(errors, unused, &format!("with the budgeting method {name}"));
     if let Some(key) = needed.iter().find(|key| !f.here.has(key)) {
         let hint = format!("the budgeting method {name} needs {}", needed.join(" and "));
-        f.here.mistake(mistakes, key, "is missing", hint);
+        f.here.reject(errors, key, "is missing", hint);
     }
     if slo.window_us.is_some_and(|window_us| slices.0 > window_us) {
-        f.here.mistake(mistakes, WINDOW, "a slice is longer than the time window", "");
+        f.here.reject(errors, WINDOW, "a slice is longer than the time window", "");
     }
     slices
 }

@@ -45,13 +45,13 @@ pub(crate) fn spec() -> Type<SloSpec> {
     object(slo)
 }
 
-fn slo(mut f: SloFields, mistakes: &mut Mistakes) -> SloSpec {
+fn slo(mut f: SloFields, errors: &mut ValidationErrors) -> SloSpec {
     let window = f.time_window.pop();
     let is_default = !f.here.has("budgetingMethod");
     let method = if is_default { Some(BudgetingMethod::Occurrences) } else { f.budgeting_method };
     let window_us = window.as_ref().map(|window| window.length_us);
     let context = Context { here: &f.here, indicator: &f.indicator, method, window_us };
-    let objectives = objective::lower(f.objectives, &context, mistakes);
+    let objectives = objective::lower(f.objectives, &context, errors);
     let mut spec = SloSpec {
         service: f.service,
         description: f.description,

@@ -88,12 +88,12 @@ pub(super) fn window() -> Type<Window> {
     object(lower).flatten()
 }
 
-fn lower(f: WindowFields, mistakes: &mut Mistakes) -> Option<Window> {
+fn lower(f: WindowFields, errors: &mut ValidationErrors) -> Option<Window> {
     let Length { us, months } = f.duration.filter(|_| f.here.keeps_rules)?;
     if f.calendar.is_some() && us % DAY_US != 0 {
         let message = format!("{} is not a whole number of days", units::format_duration(us));
         let hint = "with calendar, expected for example 1d, 1w, 1M, 1Q or 1Y";
-        f.here.mistake(mistakes, "duration", message, hint);
+        f.here.reject(errors, "duration", message, hint);
     }
     let calendar = f.calendar.map(|calendar| Calendar {
         start: calendar.start_time,

@@ -51,7 +51,7 @@ fields! {
 pub(super) fn alerts(
     all: &[AlertFields],
     spec: &ProbeSpec,
-    mistakes: &mut Mistakes,
+    errors: &mut ValidationErrors,
 ) -> Vec<ProbeAlert> {
     let mut found: Vec<ProbeAlert> = Vec::new();
     let kind = spec.kind.as_ref().and_then(|kind| kind.kind.as_ref());
@@ -63,14 +63,14 @@ pub(super) fn alerts(
             (Condition::CertificateExpiresWithinUs(us), "certificate", TICKET)
         } else if let Some(us) = f.slower_than {
             if is_domain {
-                f.here.mistake(mistakes, "slowerThan", "a domain is never slow", "leave it out");
+                f.here.reject(errors, "slowerThan", "a domain is never slow", "leave it out");
             }
-            (Condition::SlowerThan(slower_than(f, us, spec, mistakes)), "slow", TICKET)
+            (Condition::SlowerThan(slower_than(f, us, spec, errors)), "slow", TICKET)
         } else if let Some(us) = f.warning_for {
             if !is_domain && kind.is_some_and(|kind| !matches!(kind, check_kind::Kind::Command(_)))
             {
                 let hint = "use downFor with `severity: ticket`";
-                f.here.mistake(mistakes, "warningFor", "only a command or a domain warns", hint);
+                f.here.reject(errors, "warningFor", "only a command or a domain warns", hint);
             }
             (Condition::WarningForUs(us), "warning", TICKET)
         } else {
@@ -79,28 +79,28 @@ pub(super) fn alerts(
         let name = f.name.as_deref().unwrap_or(name).to_owned();
         if found.iter().any(|other| other.name == name) {
             let message = format!("alert {name:?} is given twice");
-            f.here.mistake(mistakes, "", message, "give one of them another `name`");
+            f.here.reject(errors, "", message, "give one of them another `name`");
         }
         let severity = f.severity.as_deref().unwrap_or(severity).to_owned();
         found.push(ProbeAlert { name, severity, condition: Some(condition) });
     }
-    check_certificate(all, spec.kind.as_ref(), mistakes);
+    check_certificate(all, spec.kind.as_ref(), errors);
     found
 }
 
-/// Reports a mistake for each `certificateExpiresWithin` alert if `kind` does not use TLS.
+/// Reports an error for each `certificateExpiresWithin` alert if `kind` does not use TLS.
 pub(super) fn check_certificate(
     all: &[AlertFields],
     kind: Option<&CheckKind>,
-    mistakes: &mut Mistakes,
+    errors: &mut ValidationErrors,
 ) {
     let kind = kind.and_then(|kind| kind.kind.as_ref());
     if kind.is_none_or(|kind| kind.description().tls_use().may_have_certificate) {
         return;
     }
     for f in all.iter().filter(|f| f.certificate_expires_within.is_some()) {
-        f.here.mistake(
-            mistakes,
+        f.here.reject(
+            errors,
             "certificateExpiresWithin",
             "the probe never sees a certificate, because it does not use TLS",
             "probe an https:// URL, or write a `tls` probe for the server",
@@ -119,18 +119,18 @@ fn slower_than(
     f: &AlertFields,
     limit_us: u64,
     spec: &ProbeSpec,
-    mistakes: &mut Mistakes,
+    errors: &mut ValidationErrors,
 ) -> SlowerThan {
     if lower::push(spec.kind.as_ref()).is_some() {
         let hint = "use push.grace: a job that takes longer after /start is a bad run";
-        f.here.mistake(mistakes, "slowerThan", "a push check cannot have this alert", hint);
+        f.here.reject(errors, "slowerThan", "a push check cannot have this alert", hint);
     } else if limit_us == 0 {
-        f.here.mistake(mistakes, "slowerThan", "0s is too short", "expected for example 800ms");
+        f.here.reject(errors, "slowerThan", "0s is too short", "expected for example 800ms");
     } else if limit_us >= spec.timeout_us {
         let limit = format_duration(limit_us);
         let message = format!("{limit} is not below the timeout: such a run is bad, not slow");
         let hint = format!("expected less than {}", format_duration(spec.timeout_us));
-        f.here.mistake(mistakes, "slowerThan", message, hint);
+        f.here.reject(errors, "slowerThan", message, hint);
     }
     let window_min_us = WINDOW_RUNS_MIN * spec.interval_us;
     let window_us = f.r#for.unwrap_or(DEFAULT_WINDOW_US.max(window_min_us));
@@ -138,7 +138,7 @@ fn slower_than(
         let window = format_duration(window_us);
         let message = format!("{window} is too short: a prober has only one run in this time");
         let hint = format!("expected at least {}", format_duration(window_min_us));
-        f.here.mistake(mistakes, "for", message, hint);
+        f.here.reject(errors, "for", message, hint);
     }
     SlowerThan { limit_us, percentile_milli: f.percentile, window_us }
 }

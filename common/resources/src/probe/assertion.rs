@@ -91,9 +91,9 @@ fields! {
         /// Regular expression that the body must not match.
         not_matches: Option<String> = pattern(),
         /// A JSON Schema that the body must fulfil. It cannot refer to other documents.
-        schema: Option<String> = json(JsonShape::Schema).then(|schema, at, mistakes| {
-            let checked = schema_problem(&schema, &mut mistakes.patterns);
-            checked.map_err(|message| at.mistake(mistakes, message, "")).ok()?;
+        schema: Option<String> = json(JsonShape::Schema).then(|schema, at, errors| {
+            let checked = schema_problem(&schema, &mut errors.patterns);
+            checked.map_err(|message| at.reject(errors, message, "")).ok()?;
             Some(schema.to_string())
         }),
         /// The SHA-256 of the body, as hexadecimal digits.
@@ -138,19 +138,19 @@ fields! {
     ]
 }
 
-pub(super) fn body_assertion(f: BodyFields, mistakes: &mut Mistakes) -> BodyAssertion {
+pub(super) fn body_assertion(f: BodyFields, errors: &mut ValidationErrors) -> BodyAssertion {
     use body_assertion::Assertion;
     if f.here.has("jsonPath") {
-        return BodyAssertion { assertion: json_assertion(f, mistakes).map(Assertion::JsonPath) };
+        return BodyAssertion { assertion: json_assertion(f, errors).map(Assertion::JsonPath) };
     }
     let whole = f.equals.and_then(|_| {
         let text = f.here.written("equals").and_then(Node::text);
         if text.is_none_or(|text| text.len() > EQUALS_BYTES_MAX) {
             let hint =
                 format!("without jsonPath, expected a text of up to {EQUALS_BYTES_MAX} bytes");
-            f.here.mistake(mistakes, "equals", "is not a short text", hint);
+            f.here.reject(errors, "equals", "is not a short text", hint);
         }
-        mistakes.readings.insert(f.here.at().locate("equals").0, Reading::Text);
+        errors.readings.insert(f.here.at().locate("equals").0, Reading::Text);
         text.map(content::whole_text)
     });
     let all = [
@@ -165,12 +165,12 @@ pub(super) fn body_assertion(f: BodyFields, mistakes: &mut Mistakes) -> BodyAsse
     BodyAssertion { assertion: all.into_iter().flatten().next() }
 }
 
-fn json_assertion(f: BodyFields, mistakes: &mut Mistakes) -> Option<JsonPathAssertion> {
+fn json_assertion(f: BodyFields, errors: &mut ValidationErrors) -> Option<JsonPathAssertion> {
     let is_single = |path: &String| !path.contains(['*', '?', ':', ',']) && !path.contains("..");
     if f.count.as_ref().is_some_and(|count| *count != 0) && f.json_path.iter().any(is_single) {
         let (path, place) = f.here.at().locate("count");
         let message = "this path selects at most one value, even if that is an empty array";
-        mistakes.warn(&path, place, message, "to count items, add [*] to it, or use minItems");
+        errors.warn(&path, place, message, "to count items, add [*] to it, or use minItems");
     }
     // A key with null counts as absent, so `equals: null` compares only if no other key does.
     let is_open = !COMPARISONS.iter().any(|key| f.here.has(key));
@@ -195,7 +195,7 @@ fn json_assertion(f: BodyFields, mistakes: &mut Mistakes) -> Option<JsonPathAsse
     let mut given: Vec<_> = all.into_iter().filter_map(|(how, json)| Some((how, json?))).collect();
     if is_open && given.len() != 1 && f.here.keeps_rules {
         let hint = format!("one of {}", COMPARISONS.join(", "));
-        f.here.mistake(mistakes, "", "expected exactly one comparison", hint);
+        f.here.reject(errors, "", "expected exactly one comparison", hint);
     }
     let (comparison, json) = given.pop()?;
     let (equals_json, comparison) = (json.to_string(), comparison.into());
@@ -259,7 +259,7 @@ fields! {
     )]
 }
 
-pub(super) fn header_assertion(f: HeaderFields, _: &mut Mistakes) -> HeaderAssertion {
+pub(super) fn header_assertion(f: HeaderFields, _: &mut ValidationErrors) -> HeaderAssertion {
     use header_assertion::Assertion;
     let all = [
         f.equals.map(Assertion::Equals),

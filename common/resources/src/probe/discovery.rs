@@ -61,7 +61,7 @@ pub(super) fn list_or_source() -> Type<(Vec<Target>, Option<Discovery>)> {
 }
 
 /// Returns the fixed targets, and the source of the discovered ones.
-fn targets(f: TargetsFields, _: &mut Mistakes) -> (Vec<Target>, Option<Discovery>) {
+fn targets(f: TargetsFields, _: &mut ValidationErrors) -> (Vec<Target>, Option<Discovery>) {
     let source = f.http_sd.or(f.file_sd).or(f.dns_srv).or(f.kubernetes);
     let discovery = source.map(|(source, refresh_us)| Discovery {
         source: Some(source),
@@ -123,15 +123,15 @@ fn fixed(count_min: usize) -> Type<Vec<Target>> {
         f.here.has("address").then_some(Target { key, address: f.address, labels: f.labels })
     });
     let placed = either(short, long.flatten()).then(|target, at, _| Some((target, at.locate(""))));
-    list_of(count_min..=TARGETS_MAX, "targets", placed).then(|all, _, mistakes| {
+    list_of(count_min..=TARGETS_MAX, "targets", placed).then(|all, _, errors| {
         let mut keys = BTreeSet::new();
         for (Target { key, .. }, (path, place)) in &all {
             if let Err(message) = names::target_key(key) {
-                mistakes.add(path, *place, message, "");
+                errors.add(path, *place, message, "");
             }
             if !keys.insert(key) {
                 let message = format!("target key {key:?} is given twice");
-                mistakes.add(path, *place, message, "each target needs its own key");
+                errors.add(path, *place, message, "each target needs its own key");
             }
         }
         Some(all.into_iter().map(|(target, _)| target).collect())
@@ -155,7 +155,7 @@ fields! {
     }
 }
 
-fn http_sd(f: HttpSdFields, _: &mut Mistakes) -> Refreshed {
+fn http_sd(f: HttpSdFields, _: &mut ValidationErrors) -> Refreshed {
     let mut source = HttpDiscovery { url: f.url, ca_pem: f.ca, ..HttpDiscovery::default() };
     match f.auth {
         Some(Auth::BearerSecretRef(name)) => source.bearer_secret_ref = name,
@@ -179,7 +179,7 @@ fields! {
     }
 }
 
-fn file_sd(f: FileSdFields, _: &mut Mistakes) -> Refreshed {
+fn file_sd(f: FileSdFields, _: &mut ValidationErrors) -> Refreshed {
     (Source::File(FileDiscovery { files: f.files }), f.refresh)
 }
 
@@ -214,7 +214,7 @@ fields! {
     }
 }
 
-fn dns_srv(f: DnsSrvFields, _: &mut Mistakes) -> Refreshed {
+fn dns_srv(f: DnsSrvFields, _: &mut ValidationErrors) -> Refreshed {
     (Source::DnsSrv(DnsSrvDiscovery { names: f.names, servers: f.servers }), f.refresh)
 }
 
@@ -262,9 +262,9 @@ fields! {
         .hint("inside the cluster, leave it out: the service account is used")]
 }
 
-fn kubernetes(f: KubernetesFields, mistakes: &mut Mistakes) -> Refreshed {
+fn kubernetes(f: KubernetesFields, errors: &mut ValidationErrors) -> Refreshed {
     if ["ingress", "httproute"].contains(&f.role.as_str()) && !f.ports.is_empty() {
-        f.here.mistake(mistakes, "ports", "only a Service has ports", "ports is for role: service");
+        f.here.reject(errors, "ports", "only a Service has ports", "ports is for role: service");
     }
     let source = KubernetesDiscovery {
         http_routes: f.role == "httproute",
@@ -280,9 +280,9 @@ fn kubernetes(f: KubernetesFields, mistakes: &mut Mistakes) -> Refreshed {
     (Source::Kubernetes(source), f.refresh)
 }
 
-/// Reports a mistake for each `$(target.labels.NAME)` in a probe that refers to a dropped label. A
+/// Reports an error for each `$(target.labels.NAME)` in a probe that refers to a dropped label. A
 /// label is dropped if the probe's discovery does not keep it.
-pub(super) fn dropped_labels(spec: &ProbeSpec, probe: &Here, mistakes: &mut Mistakes) {
+pub(super) fn dropped_labels(spec: &ProbeSpec, probe: &Here, errors: &mut ValidationErrors) {
     let Some(discovery) = &spec.discovery else { return };
     let kept = |name: &String| {
         if discovery.plain_labels {
@@ -294,7 +294,7 @@ pub(super) fn dropped_labels(spec: &ProbeSpec, probe: &Here, mistakes: &mut Mist
     let (path, place) = probe.at().locate("targets");
     let names = match lower::target_labels(spec) {
         Ok(names) => names,
-        Err(error) => return mistakes.unresolved(&path, place, error),
+        Err(error) => return errors.unresolved(&path, place, error),
     };
     for name in names.iter().filter(|name| !kept(name)) {
         let hint = if discovery.plain_labels {
@@ -303,6 +303,6 @@ pub(super) fn dropped_labels(spec: &ProbeSpec, probe: &Here, mistakes: &mut Mist
             format!("kept: {}", discovery.labels.join(", "))
         };
         let message = format!("$(target.labels.{name}) refers to a label that is not kept");
-        mistakes.add(&path, place, message, hint);
+        errors.add(&path, place, message, hint);
     }
 }

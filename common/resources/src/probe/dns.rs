@@ -61,12 +61,12 @@ fields! {
     )]
 }
 
-pub(super) fn dns(f: DnsFields, mistakes: &mut Mistakes) -> DnsCheck {
+pub(super) fn dns(f: DnsFields, errors: &mut ValidationErrors) -> DnsCheck {
     if f.transport != DnsTransport::Https {
-        f.here.warn_unused(mistakes, &["path"], "unless the transport is https");
+        f.here.warn_unused(errors, &["path"], "unless the transport is https");
     }
     if matches!(f.transport, DnsTransport::Udp | DnsTransport::Tcp) {
-        f.here.warn_unused(mistakes, &["tls"], "unless the transport is tls or https");
+        f.here.warn_unused(errors, &["tls"], "unless the transport is tls or https");
     }
     DnsCheck {
         server: if f.server == "system" { String::new() } else { f.server },
@@ -117,9 +117,9 @@ fields! {
     }
 }
 
-fn dnssec(f: DnssecFields, mistakes: &mut Mistakes) -> Option<DnssecValidation> {
+fn dnssec(f: DnssecFields, errors: &mut ValidationErrors) -> Option<DnssecValidation> {
     if !f.validate {
-        f.here.warn_unused(mistakes, &["anchors"], "with validate: false");
+        f.here.warn_unused(errors, &["anchors"], "with validate: false");
     }
     f.validate.then_some(DnssecValidation { anchors: f.anchors })
 }
@@ -199,7 +199,7 @@ fields! {
     }
 }
 
-fn expect(f: ExpectFields, _: &mut Mistakes) -> DnsExpect {
+fn expect(f: ExpectFields, _: &mut ValidationErrors) -> DnsExpect {
     let flags = f.flags.map_or([None; 6], |f| [f.aa, f.tc, f.rd, f.ra, f.ad, f.cd]);
     let flags_that_are = |wanted| {
         let named = FlagFields::shape().keys().into_iter().zip(flags);
@@ -249,7 +249,7 @@ fields! {
     }
 }
 
-fn section(f: SectionFields, _: &mut Mistakes) -> DnsSectionExpect {
+fn section(f: SectionFields, _: &mut ValidationErrors) -> DnsSectionExpect {
     let [ttl_min_s, ttl_max_s] = f.ttl.map(|us| u32::try_from(us / 1_000_000).unwrap_or(u32::MAX));
     DnsSectionExpect {
         min_count: f.min_count,

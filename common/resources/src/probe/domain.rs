@@ -29,7 +29,7 @@ fields! {
     rules [Rule::excludes("server", &["bootstrap"])]
 }
 
-pub(super) fn domain(f: DomainFields, _: &mut Mistakes) -> DomainCheck {
+pub(super) fn domain(f: DomainFields, _: &mut ValidationErrors) -> DomainCheck {
     DomainCheck {
         name: f.name,
         server_url: f.server,

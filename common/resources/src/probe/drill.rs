@@ -20,11 +20,11 @@ fields! {
 }
 
 pub(super) fn goals() -> Type<DrillGoals> {
-    object(|f: DrillFields, mistakes| {
+    object(|f: DrillFields, errors| {
         let known = drill_mode::names();
         for name in f.accept.keys().filter(|name| !known.contains(name)) {
             let hint = format!("expected one of {}", known.join(", "));
-            f.here.mistake(mistakes, &format!("accept.{name}"), "is not a mode of a drill", hint);
+            f.here.reject(errors, &format!("accept.{name}"), "is not a mode of a drill", hint);
         }
         DrillGoals { page_within_us: f.page_within, accepted: f.accept }
     })

@@ -18,18 +18,18 @@ pub(super) fn target_or(example: &'static str) -> Type<String> {
     text_like(example).or("$(target.address)")
 }
 
-/// Reports a mistake for each `$(captures.NAME)` in `text` that no earlier step has captured.
+/// Reports an error for each `$(captures.NAME)` in `text` that no earlier step has captured.
 pub(super) fn undefined_captures(
     at: &At<'_>,
     text: &str,
     captured: &[String],
-    mistakes: &mut Mistakes,
+    errors: &mut ValidationErrors,
 ) {
     for reference in lower::references(text) {
         let Some(name) = reference.strip_prefix("captures.") else { continue };
         if !captured.iter().any(|known| known == name) {
-            if mistakes.is_full() {
-                mistakes.count();
+            if errors.is_full() {
+                errors.count();
                 continue;
             }
             let hint = if captured.is_empty() {
@@ -37,20 +37,24 @@ pub(super) fn undefined_captures(
             } else {
                 format!("captured before: {}", captured.join(", "))
             };
-            mistakes.add(&at.path, at.place(), format!("$({reference}) refers to nothing"), hint);
+            errors.add(&at.path, at.place(), format!("$({reference}) refers to nothing"), hint);
         }
     }
 }
 
 /// Warns of a `$(captures.NAME)` in the `expect` of a step that no earlier step has captured.
-pub(super) fn uncaptured_expectations(step: &At<'_>, captured: &[String], mistakes: &mut Mistakes) {
+pub(super) fn uncaptured_expectations(
+    step: &At<'_>,
+    captured: &[String],
+    errors: &mut ValidationErrors,
+) {
     let Some(expect) = step.node.get("expect") else { return };
     for reference in lower::references(&expect.json().to_string()) {
         let Some(name) = reference.strip_prefix("captures.") else { continue };
         if !captured.iter().any(|known| known == name) {
             let (path, place) = step.locate("expect");
             let message = format!("$({reference}) refers to nothing, and is compared as written");
-            return mistakes.warn(&path, place, &message, "capture it in an earlier step");
+            return errors.warn(&path, place, &message, "capture it in an earlier step");
         }
     }
 }

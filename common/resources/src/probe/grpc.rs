@@ -29,7 +29,7 @@ fields! {
     }
 }
 
-pub(super) fn grpc(f: GrpcFields, _: &mut Mistakes) -> GrpcCheck {
+pub(super) fn grpc(f: GrpcFields, _: &mut ValidationErrors) -> GrpcCheck {
     let (metadata, secret_metadata) = f.metadata;
     GrpcCheck {
         address: f.address,

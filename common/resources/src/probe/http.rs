@@ -64,16 +64,16 @@ fields! {
         .hint("put it into the requests that need it")]
 }
 
-pub(super) fn http(f: HttpFields, mistakes: &mut Mistakes) -> HttpCheck {
+pub(super) fn http(f: HttpFields, errors: &mut ValidationErrors) -> HttpCheck {
     if f.version == HttpVersion::HttpVersion3 {
-        fits_quic(&f, mistakes);
+        fits_quic(&f, errors);
     }
     for text in texts(&f.request) {
-        undefined_captures(&f.here.at(), text, &[], mistakes);
+        undefined_captures(&f.here.at(), text, &[], errors);
     }
-    uncaptured_expectations(&f.here.at(), &[], mistakes);
+    uncaptured_expectations(&f.here.at(), &[], errors);
     let (one, steps) = match f.requests {
-        Some(all) => (HttpStep::default(), requests(all, mistakes)),
+        Some(all) => (HttpStep::default(), requests(all, errors)),
         None => (f.request, Vec::new()),
     };
     HttpCheck {
@@ -101,13 +101,13 @@ pub(super) fn http(f: HttpFields, mistakes: &mut Mistakes) -> HttpCheck {
 
 /// Rejects the two options that do not work with QUIC. One is a proxy, because proxies forward only
 /// TCP. The other is a maximum TLS version below 1.3 (RFC 9001, section 4.2).
-fn fits_quic(f: &HttpFields, mistakes: &mut Mistakes) {
+fn fits_quic(f: &HttpFields, errors: &mut ValidationErrors) {
     if f.proxy.is_some() {
         let hint = "leave out the proxy, or set version to auto, 1.1 or 2";
-        f.here.mistake(mistakes, "proxy", "HTTP/3 cannot use a proxy", hint);
+        f.here.reject(errors, "proxy", "HTTP/3 cannot use a proxy", hint);
     }
     if f.tls.as_ref().is_some_and(|t| !["", "1.3"].contains(&t.max_version.as_str())) {
-        f.here.mistake(mistakes, "tls.maxVersion", "HTTP/3 needs TLS 1.3", "leave maxVersion out");
+        f.here.reject(errors, "tls.maxVersion", "HTTP/3 needs TLS 1.3", "leave maxVersion out");
     }
 }
 
@@ -136,7 +136,7 @@ fields! {
     ]
 }
 
-fn proxy(f: ProxyFields, _: &mut Mistakes) -> HttpProxy {
+fn proxy(f: ProxyFields, _: &mut ValidationErrors) -> HttpProxy {
     HttpProxy { url: f.url, username: f.username, password_secret_ref: f.password }
 }
 
@@ -167,13 +167,13 @@ fields! {
     }
 }
 
-fn requests(all: Vec<StepFields>, mistakes: &mut Mistakes) -> Vec<HttpStep> {
+fn requests(all: Vec<StepFields>, errors: &mut ValidationErrors) -> Vec<HttpStep> {
     let mut captured: Vec<String> = Vec::new();
     let lower = |(number, f): (u32, StepFields)| {
         for text in texts(&f.request) {
-            undefined_captures(&f.here.at(), text, &captured, mistakes);
+            undefined_captures(&f.here.at(), text, &captured, errors);
         }
-        uncaptured_expectations(&f.here.at(), &captured, mistakes);
+        uncaptured_expectations(&f.here.at(), &captured, errors);
         captured.extend(f.capture.iter().map(|capture| capture.name.clone()));
         let name = f.name.unwrap_or_else(|| format!("request {number}"));
         HttpStep { name, captures: f.capture, ..f.request }

@@ -54,7 +54,7 @@ fields! {
 }
 
 /// Warns of a request that is good whether its credentials work or not.
-fn warn_of_accepted_denial(f: &RequestFields, mistakes: &mut Mistakes) {
+fn warn_of_accepted_denial(f: &RequestFields, errors: &mut ValidationErrors) {
     let is_credential = |header: &Header| {
         header.name.eq_ignore_ascii_case("authorization")
             || header.value.contains(secret_refs::START)
@@ -68,12 +68,12 @@ fn warn_of_accepted_denial(f: &RequestFields, mistakes: &mut Mistakes) {
     {
         let (path, place) = f.here.at().locate("expect.status");
         let message = format!("{status} counts as good, so rejected credentials do not alert");
-        mistakes.warn(&path, place, &message, "remove that status");
+        errors.warn(&path, place, &message, "remove that status");
     }
 }
 
-pub(super) fn request(f: RequestFields, mistakes: &mut Mistakes) -> HttpStep {
-    warn_of_accepted_denial(&f, mistakes);
+pub(super) fn request(f: RequestFields, errors: &mut ValidationErrors) -> HttpStep {
+    warn_of_accepted_denial(&f, errors);
     let usual_method = if BODIES.iter().any(|key| f.here.has(key)) { "POST" } else { "GET" };
     HttpStep {
         url: f.url,
@@ -111,32 +111,32 @@ pub(crate) fn headers() -> Type<Vec<Header>> {
         what: "header name",
         hint: "expected for example X-Request-Id",
     };
-    let value = or_secret(text_like("shop")).then(|value, at, mistakes| {
+    let value = or_secret(text_like("shop")).then(|value, at, errors| {
         if value.chars().any(char::is_control) {
             let message = "a header value cannot contain line breaks or control characters";
-            at.mistake(mistakes, message, "");
+            at.reject(errors, message, "");
         }
         if value.contains("${") {
             let hint = "for a secret, write $(secrets.NAME)";
-            mistakes.warn(&at.path, at.place(), "${...} is sent as it is written", hint);
+            errors.warn(&at.path, at.place(), "${...} is sent as it is written", hint);
         }
         Some(value)
     });
     map_of(ENTRIES_MAX, Some(keys), value).map(pairs)
 }
 
-fn json_body(mut json: Json, at: &At<'_>, mistakes: &mut Mistakes) -> Option<String> {
+fn json_body(mut json: Json, at: &At<'_>, errors: &mut ValidationErrors) -> Option<String> {
     if json.is_null() {
-        at.mistake(mistakes, "has no value", "write the body, or remove the key");
+        at.reject(errors, "has no value", "write the body, or remove the key");
     }
     if let Some(number) = inexact_number(at.node) {
         let text = number.text().unwrap_or_default();
         let message = format!("{text} has too many digits to be sent exactly");
         let hint = "put it in quotes to send text, or write the JSON text in body";
-        mistakes.add(&at.path, number.place(), message, hint);
+        errors.add(&at.path, number.place(), message, hint);
     }
     if let Err(message) = refer_to_secrets(&mut json) {
-        at.mistake(mistakes, message, "to send the word secretRef, write the JSON text in body");
+        at.reject(errors, message, "to send the word secretRef, write the JSON text in body");
     }
     Some(json.to_string())
 }
@@ -186,11 +186,11 @@ fields! {
     }
 }
 
-fn basic(f: BasicFields, _: &mut Mistakes) -> BasicAuth {
+fn basic(f: BasicFields, _: &mut ValidationErrors) -> BasicAuth {
     BasicAuth { username: f.username, password_secret_ref: f.password }
 }
 
-fn auth(f: AuthFields, _: &mut Mistakes) -> HttpAuth {
+fn auth(f: AuthFields, _: &mut ValidationErrors) -> HttpAuth {
     HttpAuth { auth: f.bearer.or(f.basic).or(f.oauth2) }
 }
 
@@ -209,7 +209,7 @@ fields! {
     }
 }
 
-fn oauth2(f: OAuth2Fields, _: &mut Mistakes) -> OAuth2ClientCredentials {
+fn oauth2(f: OAuth2Fields, _: &mut ValidationErrors) -> OAuth2ClientCredentials {
     OAuth2ClientCredentials {
         token_url: f.token_url,
         client_id: f.client_id,
@@ -245,10 +245,10 @@ fields! {
 
 fn one_or_more_texts() -> Type<Vec<String>> {
     let one = || {
-        text_like("Acme Shop").then(|name, at, mistakes| {
+        text_like("Acme Shop").then(|name, at, errors| {
             if name.trim().is_empty() || name.len() > TITLE_BYTES_MAX {
                 let hint = format!("expected 1 to {TITLE_BYTES_MAX} bytes");
-                at.mistake(mistakes, "is empty or too long", hint);
+                at.reject(errors, "is empty or too long", hint);
             }
             Some(name)
         })
@@ -256,12 +256,12 @@ fn one_or_more_texts() -> Type<Vec<String>> {
     let several = || list_of(1..=10, "names", one());
     let shape = Shape::Either(Box::new(one().into_shape()), Box::new(several().into_shape()));
     let readers = [one().map(|name| vec![name]), several()];
-    Type::new(shape, move |at, mistakes| {
-        readers[usize::from(matches!(&*at.node.value, Value::Sequence(_)))].read(at, mistakes)
+    Type::new(shape, move |at, errors| {
+        readers[usize::from(matches!(&*at.node.value, Value::Sequence(_)))].read(at, errors)
     })
 }
 
-fn expect(f: ExpectFields, mistakes: &mut Mistakes) -> HttpExpect {
+fn expect(f: ExpectFields, errors: &mut ValidationErrors) -> HttpExpect {
     use body_assertion::Assertion::{Matches, NotMatches};
     let mut named = Vec::new();
     if !f.title.is_empty() {
@@ -269,7 +269,7 @@ fn expect(f: ExpectFields, mistakes: &mut Mistakes) -> HttpExpect {
     }
     match f.error_page {
         Some(false) => named.extend(content::WRONG_TITLES.map(|title| NotMatches(title.into()))),
-        Some(true) => f.here.mistake(mistakes, "errorPage", "can only be false", "or leave it out"),
+        Some(true) => f.here.reject(errors, "errorPage", "can only be false", "or leave it out"),
         None => {}
     }
     let named = named.into_iter().map(|one| BodyAssertion { assertion: Some(one) });
@@ -292,9 +292,9 @@ fields! {
     }
 }
 
-fn body_size(f: SizeFields, mistakes: &mut Mistakes) -> (u64, u64) {
+fn body_size(f: SizeFields, errors: &mut ValidationErrors) -> (u64, u64) {
     if f.max > 0 && f.min > f.max {
-        f.here.mistake(mistakes, "", format!("min ({}) is above max ({})", f.min, f.max), "");
+        f.here.reject(errors, "", format!("min ({}) is above max ({})", f.min, f.max), "");
     }
     (f.min, f.max)
 }

@@ -58,7 +58,7 @@ fields! {
     }
 }
 
-pub(super) fn icmp(f: IcmpFields, _: &mut Mistakes) -> IcmpCheck {
+pub(super) fn icmp(f: IcmpFields, _: &mut ValidationErrors) -> IcmpCheck {
     let [max_rtt_min_us, max_rtt_mean_us, max_rtt_p95_us, max_rtt_max_us] = f.max_rtt;
     IcmpCheck {
         host: f.host,
@@ -106,9 +106,9 @@ fields! {
     }
 }
 
-fn trace(f: TraceFields, mistakes: &mut Mistakes) -> TraceOptions {
+fn trace(f: TraceFields, errors: &mut ValidationErrors) -> TraceOptions {
     if f.protocol == TraceProtocol::Icmp {
-        f.here.warn_unused(mistakes, &["port"], "with the protocol icmp");
+        f.here.warn_unused(errors, &["port"], "with the protocol icmp");
     }
     let usual_port = if f.protocol == TraceProtocol::Tcp { TRACE_TCP_PORT } else { TRACE_UDP_PORT };
     TraceOptions {

@@ -187,14 +187,14 @@ fn kind_or_target_is_given() -> Rule {
 /// The `spec` of a probe.
 pub(super) fn spec() -> Type<ProbeSpec> {
     let probe = object(probe);
-    Type::new(Shape::Object(ProbeFields::shape()), move |at, mistakes| {
+    Type::new(Shape::Object(ProbeFields::shape()), move |at, errors| {
         let completed = with_bare_kinds_completed(at.node);
         let at = At { path: at.path.clone(), node: completed.as_ref().unwrap_or(at.node) };
         let kind = ProbeKind::ALL.into_iter().find(|kind| value_at(at.node, kind.key()).is_some());
-        let expanded = schemes::expand(&at, kind, mistakes)?;
+        let expanded = schemes::expand(&at, kind, errors)?;
         let at = At { path: at.path, node: &expanded.spec };
-        secrets::check_places(&at, mistakes);
-        let mut spec = probe.read(&at, mistakes)??;
+        secrets::check_places(&at, errors);
+        let mut spec = probe.read(&at, errors)??;
         if let Some(Kind::Icmp(IcmpCheck { trace: Some(trace), .. })) =
             &mut spec.kind.as_mut()?.kind
         {
@@ -266,7 +266,7 @@ fn apply_slower_defaults(f: &mut ProbeFields) {
     }
 }
 
-fn probe(mut f: ProbeFields, mistakes: &mut Mistakes) -> Option<ProbeSpec> {
+fn probe(mut f: ProbeFields, errors: &mut ValidationErrors) -> Option<ProbeSpec> {
     static USUAL_HTTP: LazyLock<HttpCheck> = LazyLock::new(|| object(http::http).value_of("{}"));
     apply_slower_defaults(&mut f);
     let given = take_kind(&mut f);
@@ -276,9 +276,9 @@ fn probe(mut f: ProbeFields, mistakes: &mut Mistakes) -> Option<ProbeSpec> {
     let kind = given.or_else(by_url);
     let has_target = here.has("target") || here.has("targets");
     if kind.is_none() && has_target && !kind_keys().iter().any(|key| here.has(key)) {
-        here.mistake(mistakes, "", KIND_IS_MISSING, missing_kind_hint());
+        here.reject(errors, "", KIND_IS_MISSING, missing_kind_hint());
     }
-    let timeout_us = timeout(here, f.interval, f.timeout, f.attempt_timeout, mistakes);
+    let timeout_us = timeout(here, f.interval, f.timeout, f.attempt_timeout, errors);
     // A probe without a target, such as one with a full `http.url`, still has one check.
     let one = || vec![Target { address: f.target.unwrap_or_default(), ..Target::default() }];
     let (targets, discovery) = f.targets.unwrap_or_else(|| (one(), None));
@@ -288,7 +288,7 @@ fn probe(mut f: ProbeFields, mistakes: &mut Mistakes) -> Option<ProbeSpec> {
         retries: f.retries,
         targets,
         kind: Some(CheckKind { kind }),
-        verdict: Some(placement::with_quorum(f.verdict, f.placement.count, here, mistakes)),
+        verdict: Some(placement::with_quorum(f.verdict, f.placement.count, here, errors)),
         placement: Some(f.placement),
         net: f.net.map(Box::new),
         invert: f.invert,
@@ -305,17 +305,17 @@ fn probe(mut f: ProbeFields, mistakes: &mut Mistakes) -> Option<ProbeSpec> {
         fills_expectations: false,
     };
     target_references::enable(&mut spec, here.at().node);
-    spec.secrets = secrets::names(&spec, &here.at(), mistakes);
+    spec.secrets = secrets::names(&spec, &here.at(), errors);
     push::complete(&mut spec);
-    runner::complete(&mut spec, here, mistakes);
-    spec.alerts = alerts::alerts(&f.alerts, &spec, mistakes);
+    runner::complete(&mut spec, here, errors);
+    spec.alerts = alerts::alerts(&f.alerts, &spec, errors);
     let kind = spec.kind.as_ref()?.kind.as_ref().filter(|_| here.keeps_rules)?;
-    if mistakes.is_empty() {
-        discovery::dropped_labels(&spec, here, mistakes);
+    if errors.is_empty() {
+        discovery::dropped_labels(&spec, here, errors);
     }
-    check_options(&spec, kind, here, mistakes);
-    extra_runs::check(&spec, kind, here, mistakes);
-    check_targets(&spec, &f.alerts, here, mistakes);
+    check_options(&spec, kind, here, errors);
+    extra_runs::check(&spec, kind, here, errors);
+    check_targets(&spec, &f.alerts, here, errors);
     Some(spec)
 }
 
@@ -325,13 +325,13 @@ fn timeout(
     interval_us: u64,
     timeout_us: u64,
     attempt_us: u64,
-    mistakes: &mut Mistakes,
+    errors: &mut ValidationErrors,
 ) -> u64 {
     let mut check = |key: &str, us: u64, name: &str, max_us: u64| {
         if us > max_us && here.has(key) {
             let message = format!("{} is above the {name}", format_duration(us));
             let hint = format!("expected at most {}", format_duration(max_us));
-            here.mistake(mistakes, key, message, hint);
+            here.reject(errors, key, message, hint);
         }
     };
     check("timeout", timeout_us, "interval", interval_us);
@@ -341,16 +341,16 @@ fn timeout(
 }
 
 /// Checks the options of a kind against those of the probe.
-fn check_options(spec: &ProbeSpec, kind: &Kind, here: &Here, mistakes: &mut Mistakes) {
+fn check_options(spec: &ProbeSpec, kind: &Kind, here: &Here, errors: &mut ValidationErrors) {
     if let Kind::Icmp(check) = kind
         && let Err(message) = icmp::fits(check, spec.timeout_us)
     {
         let hint = "send fewer packets, send them faster, or set a longer timeout";
-        here.mistake(mistakes, "icmp.packetInterval", message, hint);
+        here.reject(errors, "icmp.packetInterval", message, hint);
     }
     if spec.invert && !spec.fail_on.is_empty() {
         let message = "an inverted probe fails on every response, so failOn has no effect";
-        here.mistake(mistakes, "failOn", message, "leave it out");
+        here.reject(errors, "failOn", message, "leave it out");
     }
     if spec.invert
         && let Some(what) = kind.description().second_host_option()
@@ -358,39 +358,44 @@ fn check_options(spec: &ProbeSpec, kind: &Kind, here: &Here, mistakes: &mut Mist
         let message = format!(
             "an inverted probe cannot have {what}: it is unclear which host must be unreachable"
         );
-        here.mistake(mistakes, "invert", message, "leave it out, or write one probe per host");
+        here.reject(errors, "invert", message, "leave it out, or write one probe per host");
     }
 }
 
 /// Builds and validates the check of each static target. Also enforces the limit for the total size
 /// of all checks.
-fn check_targets(spec: &ProbeSpec, alerts: &[AlertFields], here: &Here, mistakes: &mut Mistakes) {
+fn check_targets(
+    spec: &ProbeSpec,
+    alerts: &[AlertFields],
+    here: &Here,
+    errors: &mut ValidationErrors,
+) {
     let At { path, node } = here.at();
-    // If a field is invalid, `lowered` would only report the same mistake again.
-    let clean = mistakes.is_empty();
+    // If a field is invalid, `lowered` would only report the same error again.
+    let clean = errors.is_empty();
     for (i, target) in spec.targets.iter().enumerate() {
-        if mistakes.is_full() {
+        if errors.is_full() {
             break;
         }
         let target_path = || format!("{path}.targets[{i}]");
         let check = match lower::check_spec(spec, target) {
             Ok(check) => check,
             Err(error) => {
-                mistakes.unresolved(&target_path(), node.place(), error);
+                errors.unresolved(&target_path(), node.place(), error);
                 continue;
             }
         };
-        if mistakes.is_empty() {
-            alerts::check_certificate(alerts, check.kind.as_ref(), mistakes);
+        if errors.is_empty() {
+            alerts::check_certificate(alerts, check.kind.as_ref(), errors);
         }
-        if let Err(message) = mistakes.checks.add(&check) {
-            return here.mistake(mistakes, "targets", message, "");
+        if let Err(message) = errors.checks.add(&check) {
+            return here.reject(errors, "targets", message, "");
         }
         let placed = spec.placement.as_ref().map(|placement| lower::placement(placement, target));
         if clean && let Err(message) = lowered(&check) {
-            mistakes.add(&target_path(), node.place(), message, "");
+            errors.add(&target_path(), node.place(), message, "");
         } else if let Some(Err(error)) = placed {
-            mistakes.unresolved(&target_path(), node.place(), error);
+            errors.unresolved(&target_path(), node.place(), error);
         }
     }
 }
@@ -423,7 +428,7 @@ fields! {
 }
 
 /// The limits, with the names that the phases have in the results of runs.
-fn phase_limits(f: PhaseFields, _: &mut Mistakes) -> Vec<PhaseLimit> {
+fn phase_limits(f: PhaseFields, _: &mut ValidationErrors) -> Vec<PhaseLimit> {
     let all = [
         ("total", f.total),
         ("resolve", f.resolve),

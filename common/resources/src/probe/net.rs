@@ -49,7 +49,7 @@ fields! {
     }
 }
 
-pub(super) fn net(f: NetFields, mistakes: &mut Mistakes) -> Option<NetOptions> {
+pub(super) fn net(f: NetFields, errors: &mut ValidationErrors) -> Option<NetOptions> {
     let (source, source_interface) = f.source;
     let differs = |ip: &IpAddr| match f.family {
         AddressFamily::V4 => ip.is_ipv6(),
@@ -60,7 +60,7 @@ pub(super) fn net(f: NetFields, mistakes: &mut Mistakes) -> Option<NetOptions> {
     if let Some(ip) = source.filter(differs) {
         let message = format!("source address {ip} does not match the address family");
         let hint = "leave family out: the source address determines it";
-        f.here.mistake(mistakes, "source.address", message, hint);
+        f.here.reject(errors, "source.address", message, hint);
     }
     let net = NetOptions {
         family: f.family.into(),
@@ -87,9 +87,9 @@ fields! {
     }
 }
 
-fn resolver(f: ResolverFields, mistakes: &mut Mistakes) -> (Vec<ResolverServer>, String) {
+fn resolver(f: ResolverFields, errors: &mut ValidationErrors) -> (Vec<ResolverServer>, String) {
     if f.servers.iter().all(is_plain) {
-        f.here.warn_unused(mistakes, &["ca"], "without a tls:// or https:// server");
+        f.here.warn_unused(errors, &["ca"], "without a tls:// or https:// server");
     }
     (f.servers, f.ca)
 }

@@ -49,7 +49,7 @@ fn count() -> Type<(bool, u32)> {
     })
 }
 
-pub(super) fn placement(f: PlacementFields, mistakes: &mut Mistakes) -> Placement {
+pub(super) fn placement(f: PlacementFields, errors: &mut ValidationErrors) -> Placement {
     let PlacementFields { here, selector, mut zones, count: (all, count), spread_by } = f;
     let all_zones = zones == ["all"];
     if all_zones {
@@ -58,17 +58,17 @@ pub(super) fn placement(f: PlacementFields, mistakes: &mut Mistakes) -> Placemen
     let placement =
         Placement { selector, all, count, spread_by, all_zones, zones, ..Placement::default() };
     if let Some((message, hint)) = contradiction(&placement) {
-        here.mistake(mistakes, "zones", message, hint);
+        here.reject(errors, "zones", message, hint);
     } else if let Some(name) = placement.zones.iter().find(|name| !zone::is_valid_name(name)) {
         // A prober's own configuration can still have such a label.
         let (path, place) = here.at().locate("zones");
         let message = format!("`probity invite` rejects the zone {name:?}");
-        mistakes.warn(&path, place, &message, zone::NAME_HINT);
+        errors.warn(&path, place, &message, zone::NAME_HINT);
     }
     placement
 }
 
-/// The first mistake in `zones`, with its hint.
+/// The first error in `zones`, with its hint.
 fn contradiction(placement: &Placement) -> Option<(String, &'static str)> {
     let Placement { zones, all_zones, .. } = placement;
     if *all_zones && (placement.all || placement.count > 0) {
@@ -108,7 +108,7 @@ fields! {
 }
 
 /// The quorum is 0 if it is not given. [`with_quorum`] completes it.
-pub(super) fn verdict(f: VerdictFields, _: &mut Mistakes) -> VerdictRule {
+pub(super) fn verdict(f: VerdictFields, _: &mut ValidationErrors) -> VerdictRule {
     VerdictRule { quorum: f.quorum, down_after: f.down_after, recover_after: f.recover_after }
 }
 
@@ -117,14 +117,14 @@ pub(super) fn with_quorum(
     rule: VerdictRule,
     count: u32,
     probe: &Here,
-    mistakes: &mut Mistakes,
+    errors: &mut ValidationErrors,
 ) -> VerdictRule {
     let usual = if count == 1 { 1 } else { 2 };
     let quorum = if rule.quorum == 0 { usual } else { rule.quorum };
     if count > 0 && quorum > count {
         let message = format!("a quorum of {quorum} of {count} probers can never be reached");
         let hint = format!("at most placement.count, {count}");
-        probe.mistake(mistakes, "verdict.quorum", message, hint);
+        probe.reject(errors, "verdict.quorum", message, hint);
     }
     VerdictRule { quorum, ..rule }
 }

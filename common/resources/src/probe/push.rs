@@ -54,7 +54,7 @@ fields! {
     ]
 }
 
-pub(super) fn push(f: PushFields, _: &mut Mistakes) -> PushCheck {
+pub(super) fn push(f: PushFields, _: &mut ValidationErrors) -> PushCheck {
     PushCheck {
         every_us: f.every,
         cron: f.cron,

@@ -121,16 +121,16 @@ fn layout_shift(text: &str) -> Result<u64, String> {
     }
 }
 
-fn vitals(f: VitalFields, _: &mut Mistakes) -> BTreeMap<String, u64> {
+fn vitals(f: VitalFields, _: &mut ValidationErrors) -> BTreeMap<String, u64> {
     let all = [("ttfb", f.ttfb), ("fcp", f.fcp), ("lcp", f.lcp), ("inp", f.inp), ("cls", f.cls)];
     all.into_iter().filter_map(|(name, limit)| Some((name.to_owned(), limit?))).collect()
 }
 
-pub(super) fn command(f: CommandFields, _: &mut Mistakes) -> CommandCheck {
+pub(super) fn command(f: CommandFields, _: &mut ValidationErrors) -> CommandCheck {
     CommandCheck { name: f.name, parameters: f.with, secrets: f.secrets, ..Default::default() }
 }
 
-pub(super) fn browser(f: BrowserFields, _: &mut Mistakes) -> BrowserCheck {
+pub(super) fn browser(f: BrowserFields, _: &mut ValidationErrors) -> BrowserCheck {
     BrowserCheck {
         journey: f.journey,
         project: f.project.unwrap_or_default(),
@@ -147,7 +147,7 @@ pub(super) fn browser(f: BrowserFields, _: &mut Mistakes) -> BrowserCheck {
 
 /// Gives a command or a journey its target and its time in the queue, and refuses the options of
 /// the probe that would have no effect.
-pub(super) fn complete(spec: &mut ProbeSpec, here: &Here, mistakes: &mut Mistakes) {
+pub(super) fn complete(spec: &mut ProbeSpec, here: &Here, errors: &mut ValidationErrors) {
     let has_target = here.has("target") || here.has("targets");
     let target = if has_target { TARGET.to_owned() } else { String::new() };
     let wait_us = spec.interval_us.min(WAIT_US_MAX);
@@ -157,7 +157,7 @@ pub(super) fn complete(spec: &mut ProbeSpec, here: &Here, mistakes: &mut Mistake
         check.wait_us = wait_us;
         if !check.parameters.values().any(|value| value.contains("$(target.")) {
             let why = "unless a value of command.with refers to it, such as $(target.address)";
-            here.warn_unused(mistakes, &["target", "targets"], why);
+            here.warn_unused(errors, &["target", "targets"], why);
         }
     } else if let Kind::Browser(check) = kind {
         check.base_url = target;
@@ -167,10 +167,10 @@ pub(super) fn complete(spec: &mut ProbeSpec, here: &Here, mistakes: &mut Mistake
     }
     if spec.limits.iter().any(|limit| limit.phase != "total") {
         let message = "a command or a journey has no phases";
-        here.mistake(mistakes, "maxDuration", message, "expected one duration, such as 10s");
+        here.reject(errors, "maxDuration", message, "expected one duration, such as 10s");
     }
     if spec.net.as_ref().is_some_and(|net| net.family() == AddressFamily::Both) {
         let message = "a journey runs once, so it cannot test both families";
-        here.mistake(mistakes, "family", message, "write one probe for each");
+        here.reject(errors, "family", message, "write one probe for each");
     }
 }

@@ -7,8 +7,8 @@ use probity_input::{Node, Place, Value, tree};
 use probity_proto::probe_kind::ProbeKind;
 use serde_json::json;
 
+use crate::errors::ValidationErrors;
 use crate::made_nodes::{node_at, value_at, with_value};
-use crate::mistakes::Mistakes;
 use crate::read::At;
 use crate::target_url::{self, TargetUrl};
 
@@ -19,11 +19,11 @@ pub(super) struct Expanded {
     pub(super) only_traces: bool,
 }
 
-/// `kind` is the kind that the probe names. Returns `None` after a mistake.
+/// `kind` is the kind that the probe names. Returns `None` after an error.
 pub(super) fn expand(
     at: &At<'_>,
     kind: Option<ProbeKind>,
-    mistakes: &mut Mistakes,
+    errors: &mut ValidationErrors,
 ) -> Option<Expanded> {
     let path = match value_at(at.node, "targets").map(|targets| &*targets.value) {
         None => "target",
@@ -43,7 +43,7 @@ pub(super) fn expand(
         expanded.only_traces = urls.iter().flatten().any(|url| url.scheme == "trace");
         rewrite(at.node, path, items, &urls)
     });
-    let report = |(place, message)| mistakes.add(&at.locate(path).0, place, message, "");
+    let report = |(place, message)| errors.add(&at.locate(path).0, place, message, "");
     expanded.spec = result.map_err(report).ok()?;
     Some(expanded)
 }

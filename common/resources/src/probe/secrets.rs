@@ -12,7 +12,7 @@ use probity_proto::secret_refs::{self, START};
 use probity_proto::v1::ProbeSpec;
 use regex::Regex;
 
-use crate::mistakes::Mistakes;
+use crate::errors::ValidationErrors;
 use crate::read::At;
 use crate::secret_name::secret_ref;
 
@@ -33,16 +33,16 @@ static PLACES: LazyLock<Regex> = LazyLock::new(|| {
 });
 
 /// Reports each reference below `at` that no prober would replace.
-pub(super) fn check_places(at: &At<'_>, mistakes: &mut Mistakes) {
+pub(super) fn check_places(at: &At<'_>, errors: &mut ValidationErrors) {
     match &*at.node.value {
         Value::Sequence(items) => {
             for (i, node) in items.iter().enumerate() {
-                check_places(&At { path: format!("{}[{i}]", at.path), node }, mistakes);
+                check_places(&At { path: format!("{}[{i}]", at.path), node }, errors);
             }
         }
         Value::Mapping(entries) => {
             for (key, _, node) in entries {
-                check_places(&At { path: format!("{}.{key}", at.path), node }, mistakes);
+                check_places(&At { path: format!("{}.{key}", at.path), node }, errors);
             }
         }
         Value::Scalar(text, _) => {
@@ -52,22 +52,22 @@ pub(super) fn check_places(at: &At<'_>, mistakes: &mut Mistakes) {
             {
                 let hint = "it can stand in the path or query of a URL, and in headers, body, \
                     form, json and send";
-                at.mistake(mistakes, "a secret cannot stand here", hint);
+                at.reject(errors, "a secret cannot stand here", hint);
             } else if let Some(why) = secret_refs::names(text).find_map(|n| secret_ref(n).err()) {
-                at.mistake(mistakes, why, "write $(secrets.NAME)");
+                at.reject(errors, why, "write $(secrets.NAME)");
             }
         }
     }
 }
 
 /// The secrets that the probe's own text names.
-pub(super) fn names(spec: &ProbeSpec, at: &At<'_>, mistakes: &mut Mistakes) -> Vec<String> {
+pub(super) fn names(spec: &ProbeSpec, at: &At<'_>, errors: &mut ValidationErrors) -> Vec<String> {
     let sent: Vec<&str> = spec.kind.iter().flat_map(secret_refs::of_check).collect();
     let of_targets = spec.targets.iter().flat_map(|target| secret_refs::names(&target.address));
     let names: BTreeSet<&str> = sent.iter().copied().chain(of_targets).collect();
     if sent.len().max(names.len()) > REFERENCES_MAX {
         let hint = format!("expected at most {REFERENCES_MAX}");
-        at.mistake(mistakes, "has too many references to secrets", hint);
+        at.reject(errors, "has too many references to secrets", hint);
     }
     names.into_iter().map(str::to_owned).collect()
 }

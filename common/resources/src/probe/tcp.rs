@@ -34,12 +34,12 @@ fields! {
     ]
 }
 
-pub(super) fn tcp(f: TcpFields, mistakes: &mut Mistakes) -> TcpCheck {
+pub(super) fn tcp(f: TcpFields, errors: &mut ValidationErrors) -> TcpCheck {
     let starts_later =
         f.dialogue.iter().any(|step| step.start_tls) || f.lines.iter().any(|line| line.start_tls);
     if !f.starttls.is_empty() && starts_later {
         let message = "both starttls and a startTls step are given";
-        f.here.mistake(mistakes, "starttls", message, "keep one");
+        f.here.reject(errors, "starttls", message, "keep one");
     }
     TcpCheck {
         address: f.address,
@@ -47,7 +47,7 @@ pub(super) fn tcp(f: TcpFields, mistakes: &mut Mistakes) -> TcpCheck {
         send: f.send.into_bytes(),
         expect: f.expect,
         starttls: f.starttls,
-        dialogue: dialogue(f.dialogue, mistakes),
+        dialogue: dialogue(f.dialogue, errors),
         lines: f.lines,
     }
 }
@@ -64,15 +64,15 @@ fields! {
     rules [Rule::one_of("step", &["send", "expect", "startTls: true"])]
 }
 
-fn dialogue(steps: Vec<StepFields>, mistakes: &mut Mistakes) -> Vec<TcpStep> {
+fn dialogue(steps: Vec<StepFields>, errors: &mut ValidationErrors) -> Vec<TcpStep> {
     let mut captured: Vec<String> = Vec::new();
     let lower = |f: StepFields| {
         let step = if let Some(text) = f.send {
-            undefined_captures(&f.here.at(), &text, &captured, mistakes);
+            undefined_captures(&f.here.at(), &text, &captured, errors);
             Step::Send(text.into_bytes())
         } else if let Some(pattern) = f.expect {
-            uncaptured_expectations(&f.here.at(), &captured, mistakes);
-            captured.extend_from_slice(mistakes.patterns.group_names(&pattern));
+            uncaptured_expectations(&f.here.at(), &captured, errors);
+            captured.extend_from_slice(errors.patterns.group_names(&pattern));
             Step::Expect(pattern)
         } else {
             Step::StartTls(f.start_tls)
@@ -95,6 +95,6 @@ fields! {
     rules [Rule::any_of(&["expect", "send", "startTls: true"], "an empty step")]
 }
 
-fn line(f: LineFields, _: &mut Mistakes) -> LineStep {
+fn line(f: LineFields, _: &mut ValidationErrors) -> LineStep {
     LineStep { expect: f.expect, send: f.send, start_tls: f.start_tls, ..LineStep::default() }
 }

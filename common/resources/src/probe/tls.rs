@@ -54,12 +54,12 @@ pub(super) fn options() -> Type<TlsOptions> {
     object(lower_options).switch()
 }
 
-fn lower_options(f: OptionFields, mistakes: &mut Mistakes) -> TlsOptions {
+fn lower_options(f: OptionFields, errors: &mut ValidationErrors) -> TlsOptions {
     let lowest = if f.min_version.is_empty() { "1.2" } else { &f.min_version };
     let old_versions = lowest < "1.2";
     if !f.max_version.is_empty() && f.max_version.as_str() < lowest {
         let message = format!("{} is below minVersion, {lowest}", f.max_version);
-        f.here.mistake(mistakes, "maxVersion", message, "");
+        f.here.reject(errors, "maxVersion", message, "");
     }
     TlsOptions {
         server_name: f.server_name,
@@ -87,7 +87,7 @@ fields! {
 }
 
 /// Lowers a probe of the kind `tls`, which watches a server's certificate.
-pub(super) fn watch(mut f: WatchFields, _: &mut Mistakes) -> TlsCheck {
+pub(super) fn watch(mut f: WatchFields, _: &mut ValidationErrors) -> TlsCheck {
     let default_days_chosen = f.options.min_days == DEFAULT_DAYS;
     if !f.here.has("minDays") {
         f.options.min_days = DEFAULT_DAYS;

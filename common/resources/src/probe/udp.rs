@@ -21,6 +21,6 @@ fields! {
     rules [Rule::excludes("sendHex", &["send"])]
 }
 
-pub(super) fn udp(f: UdpFields, _: &mut Mistakes) -> UdpCheck {
+pub(super) fn udp(f: UdpFields, _: &mut ValidationErrors) -> UdpCheck {
     UdpCheck { address: f.address, send: f.send.unwrap_or(f.send_hex), expect: f.expect }
 }

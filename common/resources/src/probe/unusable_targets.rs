@@ -10,7 +10,7 @@ use probity_proto::probe_kind::{Address, Form};
 use probity_proto::v1::ProbeSpec;
 use url::Host;
 
-/// Limit for the findings in one probe. One mistake in a template repeats in every target.
+/// Limit for the findings in one probe. One error in a template repeats in every target.
 const FOUND_MAX: usize = 5;
 /// Limit for the characters of a quoted target.
 const QUOTED_CHARS_MAX: usize = 200;

@@ -30,7 +30,7 @@ fields! {
     rules [Rule::excludes("dialogue", &["send", "expect"]).hint("put them into the dialogue")]
 }
 
-pub(super) fn websocket(f: WebSocketFields, _: &mut Mistakes) -> WebSocketCheck {
+pub(super) fn websocket(f: WebSocketFields, _: &mut ValidationErrors) -> WebSocketCheck {
     let (headers, secret_headers) = f.headers;
     // `send` and `expect` are short for a dialogue of two steps.
     let steps = f.send.into_iter().chain(f.expect).chain(f.dialogue);
@@ -61,7 +61,7 @@ fields! {
     rules [Rule::one_of("step", &["send", "sendBinary", "sendHex", "expect", "ping: true"])]
 }
 
-fn step(f: StepFields, _: &mut Mistakes) -> Option<Step> {
+fn step(f: StepFields, _: &mut ValidationErrors) -> Option<Step> {
     f.send.or(f.send_binary).or(f.send_hex).or(f.expect).or(f.ping.then_some(Step::Ping(true)))
 }
 

@@ -5,7 +5,7 @@ use std::ops::Range;
 use super::rewrite;
 use super::selector::Selector;
 use super::syntax::{self, Expr, Form};
-use super::tokens::{self, Kind, Mistake, Token};
+use super::tokens::{self, Kind, Token, ValidationError};
 
 /// Limit for the bytes of a query. The leader sends it several times a minute.
 pub const QUERY_BYTES_MAX: usize = 8_192;
@@ -75,7 +75,7 @@ impl std::fmt::Display for Counter {
 }
 
 impl Query {
-    /// Parses a query. The error says at which character the mistake is.
+    /// Parses a query. The error says at which character the error is.
     pub fn parse(text: &str) -> Result<Query, String> {
         if text.len() > QUERY_BYTES_MAX {
             let bytes = text.len();
@@ -85,7 +85,7 @@ impl Query {
     }
 
     fn of_any_length(text: &str) -> Result<Query, String> {
-        let describe = |Mistake { at, message }| {
+        let describe = |ValidationError { at, message }| {
             let before = &text[..at];
             let column = before.chars().rev().take_while(|&c| c != '\n').count() + 1;
             if !text.trim_end().contains('\n') {

@@ -3,7 +3,7 @@
 
 use std::ops::Range;
 
-use super::tokens::{Kind, Mistake, Token};
+use super::tokens::{Kind, Token, ValidationError};
 
 /// Limits for the recursion of the parser, and of the code that walks the tree.
 const DEPTH_MAX: usize = 48;
@@ -116,7 +116,7 @@ impl Expr {
     }
 }
 
-pub(super) fn parse(query: &str, tokens: &[Token]) -> Result<Expr, Mistake> {
+pub(super) fn parse(query: &str, tokens: &[Token]) -> Result<Expr, ValidationError> {
     let mut parser = Parser { query, tokens, next: 0, depth: 0, operators: 0 };
     let expr = parser.expr(0)?;
     if parser.token().kind != Kind::End {
@@ -124,7 +124,7 @@ pub(super) fn parse(query: &str, tokens: &[Token]) -> Result<Expr, Mistake> {
     }
     if expr.range().is_some() || matches!(expr.form, Form::Text) {
         let message = "the query must give numbers, not a range or a string".to_owned();
-        return Err(Mistake { at: expr.span.start, message });
+        return Err(ValidationError { at: expr.span.start, message });
     }
     Ok(expr)
 }
@@ -163,20 +163,20 @@ impl<'a> Parser<'a> {
         self.take_any(&[word]).is_some()
     }
 
-    fn need(&mut self, word: &'static str) -> Result<(), Mistake> {
+    fn need(&mut self, word: &'static str) -> Result<(), ValidationError> {
         if self.skip(word) { Ok(()) } else { Err(self.expected(&format!("{word:?}"))) }
     }
 
-    fn mistake(&self, message: String) -> Mistake {
-        Mistake { at: self.token().span.start, message }
+    fn error(&self, message: String) -> ValidationError {
+        ValidationError { at: self.token().span.start, message }
     }
 
-    fn expected(&self, what: &str) -> Mistake {
+    fn expected(&self, what: &str) -> ValidationError {
         if self.token().kind == Kind::End {
-            return self.mistake(format!("expected {what}, but the query ends"));
+            return self.error(format!("expected {what}, but the query ends"));
         }
         let found: String = self.text().chars().take(40).collect();
-        self.mistake(format!("expected {what}, found {found:?}"))
+        self.error(format!("expected {what}, found {found:?}"))
     }
 
     /// Makes an expression that ends with the last taken token.
@@ -184,19 +184,19 @@ impl<'a> Parser<'a> {
         Expr { span: start..self.tokens[self.next - 1].span.end, form }
     }
 
-    fn count_operator(&mut self) -> Result<(), Mistake> {
+    fn count_operator(&mut self) -> Result<(), ValidationError> {
         self.operators += 1;
         if self.operators > OPERATORS_MAX {
-            return Err(self.mistake(format!("more than {OPERATORS_MAX} operators")));
+            return Err(self.error(format!("more than {OPERATORS_MAX} operators")));
         }
         Ok(())
     }
 
     /// Reads an expression whose operators are in the groups from `level_min` on.
-    fn expr(&mut self, level_min: usize) -> Result<Expr, Mistake> {
+    fn expr(&mut self, level_min: usize) -> Result<Expr, ValidationError> {
         self.depth += 1;
         if self.depth > DEPTH_MAX {
-            return Err(self.mistake(format!("nested more than {DEPTH_MAX} levels deep")));
+            return Err(self.error(format!("nested more than {DEPTH_MAX} levels deep")));
         }
         let mut left = self.operand()?;
         while let Some((level, operator)) = (level_min..OPERATORS.len())
@@ -213,7 +213,7 @@ impl<'a> Parser<'a> {
     }
 
     /// Reads the modifiers of a binary operator, and returns whether the operator is plain.
-    fn matching(&mut self) -> Result<bool, Mistake> {
+    fn matching(&mut self) -> Result<bool, ValidationError> {
         let is_plain = !self.skip("bool");
         if self.take_any(&["on", "ignoring"]).is_none() {
             return Ok(is_plain);
@@ -228,7 +228,7 @@ impl<'a> Parser<'a> {
         Ok(false)
     }
 
-    fn operand(&mut self) -> Result<Expr, Mistake> {
+    fn operand(&mut self) -> Result<Expr, ValidationError> {
         let start = self.token().span.start;
         if self.take_any(&["-", "+"]).is_some() {
             let signed = self.expr(POWER_LEVEL)?;
@@ -249,7 +249,7 @@ impl<'a> Parser<'a> {
         Ok(expr)
     }
 
-    fn atom(&mut self) -> Result<Form, Mistake> {
+    fn atom(&mut self) -> Result<Form, ValidationError> {
         match self.token().kind {
             Kind::Number(value) => {
                 self.next += 1;
@@ -274,7 +274,7 @@ impl<'a> Parser<'a> {
     }
 
     /// Reads what begins with a name: a call, a selector, `Inf` or `NaN`.
-    fn named(&mut self) -> Result<Form, Mistake> {
+    fn named(&mut self) -> Result<Form, ValidationError> {
         if let Some(word) = self.take_any(&["inf", "nan"]) {
             return Ok(Form::Number(if word == "inf" { f64::INFINITY } else { f64::NAN }));
         }
@@ -293,12 +293,12 @@ impl<'a> Parser<'a> {
         let needs_range = OVER_RANGES.contains(&name.as_str()) || name.ends_with("_over_time");
         if needs_range && arguments.iter().all(|argument| argument.range().is_none()) {
             let message = format!("{name} needs a range, as in {name}(metric[5m])");
-            return Err(Mistake { at, message });
+            return Err(ValidationError { at, message });
         }
         Ok(Form::Call { name, arguments, grouping })
     }
 
-    fn grouping(&mut self) -> Result<Option<Grouping>, Mistake> {
+    fn grouping(&mut self) -> Result<Option<Grouping>, ValidationError> {
         let Some(word) = self.take_any(&["by", "without"]) else { return Ok(None) };
         let unquote = |label: &str| label.trim_matches(['"', '\'', '`']).to_owned();
         let labels = self.labels()?.into_iter().map(unquote).collect();
@@ -309,8 +309,8 @@ impl<'a> Parser<'a> {
     fn list<T>(
         &mut self,
         close: &'static str,
-        item: impl Fn(&mut Self) -> Result<T, Mistake>,
-    ) -> Result<Vec<T>, Mistake> {
+        item: impl Fn(&mut Self) -> Result<T, ValidationError>,
+    ) -> Result<Vec<T>, ValidationError> {
         let mut items = Vec::new();
         while !self.skip(close) {
             items.push(item(self)?);
@@ -321,31 +321,34 @@ impl<'a> Parser<'a> {
         Ok(items)
     }
 
-    fn label(&mut self) -> Result<&'a str, Mistake> {
+    fn label(&mut self) -> Result<&'a str, ValidationError> {
         if !matches!(self.token().kind, Kind::Name | Kind::Quoted) {
             return Err(self.expected("the name of a label"));
         }
         Ok(self.take())
     }
 
-    fn labels(&mut self) -> Result<Vec<&'a str>, Mistake> {
+    fn labels(&mut self) -> Result<Vec<&'a str>, ValidationError> {
         self.need("(")?;
         self.list(")", Self::label)
     }
 
-    fn selector(&mut self, name: Option<&str>) -> Result<Form, Mistake> {
+    fn selector(&mut self, name: Option<&str>) -> Result<Form, ValidationError> {
         let at = self.token().span.start;
         let mut matchers = Vec::from_iter(name.map(|name| metric(format!("\"{name}\""))));
         if self.skip("{") {
             matchers.extend(self.list("}", Self::matcher)?);
         }
         if matchers.is_empty() {
-            return Err(Mistake { at, message: "a selector needs a name or a label".to_owned() });
+            return Err(ValidationError {
+                at,
+                message: "a selector needs a name or a label".to_owned(),
+            });
         }
         Ok(Form::Selector(matchers))
     }
 
-    fn matcher(&mut self) -> Result<Matcher, Mistake> {
+    fn matcher(&mut self) -> Result<Matcher, ValidationError> {
         let is_quoted = self.token().kind == Kind::Quoted;
         let label = self.label()?.to_owned();
         let Some(operator) = self.take_any(&["=", "!=", "=~", "!~"]) else {
@@ -362,7 +365,7 @@ impl<'a> Parser<'a> {
     }
 
     /// Reads the rest of `[5m]` or `[5m:30s]`.
-    fn range(&mut self, of: Expr) -> Result<Form, Mistake> {
+    fn range(&mut self, of: Expr) -> Result<Form, ValidationError> {
         let length = self.length()?;
         let is_subquery = self.skip(":");
         if is_subquery && self.text() != "]" {
@@ -370,38 +373,38 @@ impl<'a> Parser<'a> {
         }
         if !is_subquery && self.text() == "]" && !matches!(of.form, Form::Selector(_)) {
             let message = "only a selector can have a range; a subquery is written [5m:]";
-            return Err(self.mistake(message.to_owned()));
+            return Err(self.error(message.to_owned()));
         }
         self.need("]")?;
         Ok(Form::Range { of: Box::new(of), length, is_subquery })
     }
 
-    fn length(&mut self) -> Result<Length, Mistake> {
+    fn length(&mut self) -> Result<Length, ValidationError> {
         if self.token().kind == Kind::Window {
             self.next += 1;
             return Ok(Length::Window);
         }
-        let mistake = self.expected("a duration such as 5m, or {{.window}}");
+        let error = self.expected("a duration such as 5m, or {{.window}}");
         match self.expr(0).map(|length| length.form) {
             Ok(Form::Number(seconds)) if seconds > 0.0 => Ok(Length::Seconds(seconds)),
             Ok(Form::Binary { .. } | Form::Parentheses(_) | Form::Call { .. }) => {
                 Ok(Length::Computed)
             }
-            Ok(_) | Err(_) => Err(mistake),
+            Ok(_) | Err(_) => Err(error),
         }
     }
 
     /// Reads the value of `offset` or `@`.
-    fn time(&mut self) -> Result<(), Mistake> {
+    fn time(&mut self) -> Result<(), ValidationError> {
         self.take_any(&["-", "+"]);
         if matches!(self.token().kind, Kind::Number(_) | Kind::Window) {
             self.next += 1;
             return Ok(());
         }
-        let mistake = self.expected("a duration or a time");
+        let error = self.expected("a duration or a time");
         match self.atom() {
             Ok(Form::Parentheses(_) | Form::Call { .. }) => Ok(()),
-            Ok(_) | Err(_) => Err(mistake),
+            Ok(_) | Err(_) => Err(error),
         }
     }
 }

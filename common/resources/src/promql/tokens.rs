@@ -20,7 +20,7 @@ const UNITS: [(&str, f64); 7] = [
 ];
 
 /// What is wrong with a query, and at which byte.
-pub(super) struct Mistake {
+pub(super) struct ValidationError {
     pub(super) at: usize,
     pub(super) message: String,
 }
@@ -44,7 +44,7 @@ pub(super) struct Token {
 }
 
 /// Returns the tokens without spaces and comments. The last one is `End`.
-pub(super) fn split(query: &str) -> Result<Vec<Token>, Mistake> {
+pub(super) fn split(query: &str) -> Result<Vec<Token>, ValidationError> {
     let (mut tokens, mut at, mut in_brackets) = (Vec::new(), 0, false);
     while let Some(first) = query[at..].chars().next() {
         let rest = &query[at..];
@@ -53,7 +53,7 @@ pub(super) fn split(query: &str) -> Result<Vec<Token>, Mistake> {
             continue;
         }
         let (kind, bytes) =
-            read(rest, first, in_brackets).map_err(|message| Mistake { at, message })?;
+            read(rest, first, in_brackets).map_err(|message| ValidationError { at, message })?;
         in_brackets = first == '[' || (in_brackets && first != ']');
         tokens.push(Token { kind, span: at..at + bytes });
         at += bytes;

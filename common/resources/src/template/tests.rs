@@ -26,7 +26,7 @@ fn template_prints_chooses_and_loops() {
 }
 
 #[test]
-fn mistake_has_its_line_and_column() {
+fn error_has_its_line_and_column() {
     let place = |template: &str| {
         let problem = check(template).into_iter().next().expect("a problem");
         (problem.line, problem.column, format!("{} ({})", problem.message, problem.hint))

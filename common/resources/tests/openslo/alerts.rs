@@ -31,7 +31,7 @@ fn condition_has_the_lowest_burn_rate_that_meets_it() {
 }
 
 #[test]
-fn mistake_in_a_condition_gets_one_message() {
+fn error_in_a_condition_gets_one_message() {
     for (fields, expected) in [
         ("threshold: 0, lookbackWindow: 1h", "threshold: a burn rate of 0 always fires"),
         ("lookbackWindow: 1h", "threshold: is missing"),
@@ -39,7 +39,7 @@ fn mistake_in_a_condition_gets_one_message() {
         ("threshold: 2, lookbackWindow: 30s", "lookbackWindow: 30s is out of range"),
         ("threshold: 2, lookbackWindow: 1Q", "lookbackWindow: 1Q is out of range"),
     ] {
-        assert_mistake("AlertCondition", &condition(fields), &format!("spec.condition.{expected}"));
+        assert_error("AlertCondition", &condition(fields), &format!("spec.condition.{expected}"));
     }
 }
 
@@ -91,7 +91,7 @@ fn policy_warns_of_what_it_does_not_do() {
 }
 
 #[test]
-fn mistake_in_the_policies_of_an_slo_gets_one_message() {
+fn error_in_the_policies_of_an_slo_gets_one_message() {
     let inline = |spec: &str| format!("{{metadata: {{name: a}}, spec: {{{spec}}}}}");
     for (policies, expected) in [
         ("{alertPolicyRef: a}, {alertPolicyRef: a}", "[1]: policy \"a\" is given twice"),
@@ -109,7 +109,7 @@ fn mistake_in_the_policies_of_an_slo_gets_one_message() {
         ),
     ] {
         let spec = format!("service: a, {SLO}, alertPolicies: [{policies}]");
-        assert_mistake("SLO", &spec, &format!("spec.alertPolicies{expected}"));
+        assert_error("SLO", &spec, &format!("spec.alertPolicies{expected}"));
     }
 }
 
@@ -126,5 +126,5 @@ fn burn_rate_rule_has_its_own_delay_labels_and_annotations() {
     assert_eq!(rule.for_us, 2 * MINUTE_US);
     assert_eq!((&*rule.labels["tier"], &*rule.annotations["runbook_url"]), ("fast", "b"));
     let reserved = "spec.rules[0].labels: label \"slo\" is set by Probity";
-    assert_mistake("BurnRatePolicy", &policy("labels: {slo: a}"), reserved);
+    assert_error("BurnRatePolicy", &policy("labels: {slo: a}"), reserved);
 }

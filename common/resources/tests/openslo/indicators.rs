@@ -100,7 +100,7 @@ fn key_of_another_form_of_ratio_gets_a_warning() {
 }
 
 #[test]
-fn mistake_in_a_ratio_gets_one_message() {
+fn error_in_a_ratio_gets_one_message() {
     let both = |metric: &str| format!("good: {metric}, total: {metric}");
     let source = |fields: &str| both(&format!("{{metricSource: {{{fields}}}}}"));
     let good = |fields: &str| format!("good: {{metricSource: {{{fields}}}}}, total: {QUERY}");
@@ -137,7 +137,7 @@ fn mistake_in_a_ratio_gets_one_message() {
         ),
     ] {
         let spec = format!("ratioMetric: {{{ratio}}}");
-        assert_mistake("SLI", &spec, &format!("spec.ratioMetric{expected}"));
+        assert_error("SLI", &spec, &format!("spec.ratioMetric{expected}"));
     }
 }
 
@@ -177,7 +177,7 @@ fn connection_details_can_be_the_only_item_of_a_list() {
 }
 
 #[test]
-fn mistake_in_a_data_source_gets_one_message() {
+fn error_in_a_data_source_gets_one_message() {
     for (kind, details, expected) in [
         ("Datadog", "apiKey: a, appKey: b", "type: metrics of the type \"Datadog\" cannot be read"),
         ("probity", "url: 'http://a'", "type: probes need no DataSource"),
@@ -188,7 +188,7 @@ fn mistake_in_a_data_source_gets_one_message() {
         ("Prometheus", "url: 'http://a', auth: {bearer: a}", "connectionDetails.auth.bearer: is"),
     ] {
         let spec = format!("type: {kind}, connectionDetails: {{{details}}}");
-        assert_mistake("DataSource", &spec, &format!("spec.{expected}"));
+        assert_error("DataSource", &spec, &format!("spec.{expected}"));
     }
 }
 
@@ -216,7 +216,7 @@ fn condition_of_a_scenario_compares_a_query_with_one_limit() {
         ("promql: up, above: NaN", "spec.abortIf[0].above: invalid number"),
         ("promql: up, above: 1, alert: a/b", "spec.abortIf[0]: is not a condition"),
     ] {
-        assert_mistake("Scenario", &scenario(condition), expected);
+        assert_error("Scenario", &scenario(condition), expected);
     }
 }
 
@@ -228,6 +228,6 @@ fn data_source_cannot_replace_what_a_query_sets() {
         ("tenant: a, headers: {X-Scope-OrgID: b}", "headers: Probity sets x-scope-orgid itself"),
     ] {
         let spec = format!("type: Prometheus, connectionDetails: {{url: 'http://a', {details}}}");
-        assert_mistake("DataSource", &spec, &format!("spec.connectionDetails.{message}"));
+        assert_error("DataSource", &spec, &format!("spec.connectionDetails.{message}"));
     }
 }

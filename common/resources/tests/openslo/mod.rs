@@ -1,4 +1,4 @@
-//! The kinds of OpenSLO v1: what they are converted to, their mistakes and their warnings.
+//! The kinds of OpenSLO v1: what they are converted to, their errors and their warnings.
 
 mod alerts;
 mod documents;
@@ -55,7 +55,7 @@ fn slo(fields: &str, warnings: &[&str]) -> SloSpec {
 
 /// Checks that a `spec` gets exactly one message.
 #[track_caller]
-fn assert_mistake(kind: &str, spec: &str, expected: &str) {
+fn assert_error(kind: &str, spec: &str, expected: &str) {
     assert_messages(&parsed(kind, spec).problems, &[expected], spec);
 }
 

@@ -121,7 +121,7 @@ fn field_that_does_not_fit_its_slo_gets_a_warning_and_is_dropped() {
 }
 
 #[test]
-fn mistake_in_the_objectives_gets_one_message() {
+fn error_in_the_objectives_gets_one_message() {
     let threshold = format!("indicator: {{spec: {{thresholdMetric: {QUERY}}}}},");
     let (named, slices) = ("indicatorRef: a,", "indicatorRef: a, budgetingMethod: Timeslices,");
     let short = format!("{slices} timeWindow: [{{duration: 1h}}],");
@@ -150,7 +150,7 @@ fn mistake_in_the_objectives_gets_one_message() {
         ("", "{target: 0.9, indicatorRef: a, compositeWeight: 0}", "objectives[0].compositeWeight"),
     ] {
         let spec = format!("service: a, {around} objectives: [{objectives}]");
-        assert_mistake("SLO", &spec, &format!("spec.{expected}"));
+        assert_error("SLO", &spec, &format!("spec.{expected}"));
     }
 }
 
@@ -184,7 +184,7 @@ fn calendar_counts_months_or_days() {
 }
 
 #[test]
-fn mistake_in_a_window_gets_one_message() {
+fn error_in_a_window_gets_one_message() {
     let from = |start: &str| format!("calendar: {{startTime: '{start}', timeZone: UTC}}");
     let fine = from("2026-01-01");
     for (duration, more, expected) in [
@@ -200,6 +200,6 @@ fn mistake_in_a_window_gets_one_message() {
         ("1M", &from("2026-01-01 00:00:01"), "calendar.startTime: a period cannot begin"),
     ] {
         let spec = format!("service: a, {BY_NAME}, timeWindow: [{{duration: {duration}, {more}}}]");
-        assert_mistake("SLO", &spec, &format!("spec.timeWindow[0].{expected}"));
+        assert_error("SLO", &spec, &format!("spec.timeWindow[0].{expected}"));
     }
 }

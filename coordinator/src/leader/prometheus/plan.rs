@@ -203,8 +203,8 @@ fn parse(query: Option<&MetricQuery>) -> Result<(DataSourceSpec, Query), String>
 fn total_and_part(ratio: &RatioIndicator) -> Result<[(DataSourceSpec, Query); 2], String> {
     let (total_source, total) = parse(ratio.total.as_ref())?;
     let (part_source, part) = parse(ratio.good.as_ref().or(ratio.bad.as_ref()))?;
-    if let Some(mistake) = [&total, &part].iter().find_map(|q| rate_as_counter(q, ratio.counter)) {
-        return Err(mistake);
+    if let Some(error) = [&total, &part].iter().find_map(|q| rate_as_counter(q, ratio.counter)) {
+        return Err(error);
     }
     let total = total.with_last_bucket().without_invented_events().unguarded();
     Ok([(total_source, total), (part_source, part.with_last_bucket().without_invented_events())])

@@ -278,8 +278,8 @@ impl Question {
         else {
             return Ok(None);
         };
-        if let Some(mistake) = rate_as_counter(&query, self.is_counter == Some(true)) {
-            return Ok(Some(Finding::Warning(mistake)));
+        if let Some(error) = rate_as_counter(&query, self.is_counter == Some(true)) {
+            return Ok(Some(Finding::Warning(error)));
         }
         let found = client.ask_now(&self.namespace, source, &self.as_read(&query, source)).await?;
         if !found.partial.is_empty() {

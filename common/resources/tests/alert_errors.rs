@@ -1,4 +1,4 @@
-//! Mistakes in the rules of alerts.
+//! Errors in the rules of alerts.
 
 use probity_proto::v1::resource::Spec;
 use probity_resources::{Parsed, SourceFile, parse};

@@ -1,4 +1,4 @@
-//! Mistakes in the target discovery of a probe.
+//! Errors in the target discovery of a probe.
 
 use super::check;
 

@@ -1,4 +1,4 @@
-//! Each mistake in a probe is reported with its position and a message that says how to correct it.
+//! Each error in a probe is reported with its position and a message that says how to correct it.
 
 mod common_fields;
 mod http;

@@ -1,4 +1,4 @@
-//! Tests that invalid `Receiver` resources are rejected. Most of these mistakes would stop
+//! Tests that invalid `Receiver` resources are rejected. Most of these errors would stop
 //! notifications from arriving. Others would expose a password, for example by putting it in a URL.
 
 use probity_resources::{SourceFile, parse};
@@ -120,7 +120,7 @@ fn e_mail_needs_a_server_and_addresses() {
 }
 
 #[test]
-fn mistake_in_a_template_has_its_place() {
+fn error_in_a_template_has_its_place() {
     let text = "apiVersion: probity/v1\nkind: Receiver\nmetadata: {name: test}\nspec:\n  slack: \
                 {url: {secretRef: s}}\n  template:\n    title: '{{ severity }}: {{ sumary }}'\n    \
                 text: |\n      {{ summary }}\n      {% if x %}\n";

@@ -1,4 +1,4 @@
-//! Mistakes in a maintenance that would make it select the wrong probes, or never end.
+//! Errors in a maintenance that would make it select the wrong probes, or never end.
 
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
@@ -56,7 +56,7 @@ fn maintenance_holds_back_notifications_unless_told_otherwise() {
 }
 
 #[test]
-fn each_mistake_says_what_is_expected() {
+fn each_error_says_what_is_expected() {
     let fine_schedule = |selector: &str| format!("{selector}, {SCHEDULE}");
     let fine_selector = |schedule: &str| format!("{SELECTOR}, schedule: {{{schedule}}}");
     let long = "x".repeat(501);

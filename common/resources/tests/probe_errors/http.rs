@@ -1,4 +1,4 @@
-//! Tests the error messages for mistakes in an HTTP probe, both in its requests and in the
+//! Tests the error messages for errors in an HTTP probe, both in its requests and in the
 //! responses that it expects.
 
 use super::{check, check_kind, problems};

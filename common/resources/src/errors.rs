@@ -1,7 +1,7 @@
-//! Collects the mistakes in documents that are read together, and tracks the limits that these
+//! Collects the errors in documents that are read together, and tracks the limits that these
 //! documents share.
 //!
-//! A text of a few megabytes can contain a hundred thousand mistakes. The first ones are kept; the
+//! A text of a few megabytes can contain a hundred thousand errors. The first ones are kept; the
 //! others are only counted.
 
 use probity_input::{Broken, Place};
@@ -18,9 +18,9 @@ const PROBLEMS_MAX: usize = 100;
 /// be megabytes long.
 const MESSAGE_CHARS_MAX: usize = 1_000;
 
-/// Collects mistakes, document by document.
+/// Collects errors, document by document.
 #[derive(Debug, Default)]
-pub(super) struct Mistakes {
+pub(super) struct ValidationErrors {
     /// The regular expressions that were compiled so far.
     pub(super) patterns: Patterns,
     /// The total size of the checks built so far, in bytes when encoded as protobuf. The total
@@ -43,8 +43,8 @@ pub(super) struct Mistakes {
     not_shown: usize,
 }
 
-impl Mistakes {
-    /// Starts collecting the mistakes of the next document, which is in `file`.
+impl ValidationErrors {
+    /// Starts collecting the errors of the next document, which is in `file`.
     pub(super) fn begin(&mut self, file: &str) {
         file.clone_into(&mut self.file);
         self.in_document = 0;
@@ -53,18 +53,18 @@ impl Mistakes {
         self.owned_slo_policy = None;
     }
 
-    /// Whether the current document has no mistakes so far.
+    /// Whether the current document has no errors so far.
     pub(super) fn is_empty(&self) -> bool {
         self.in_document == 0
     }
 
-    /// Whether the limit of reported problems is reached. Further mistakes are then only counted,
+    /// Whether the limit of reported problems is reached. Further errors are then only counted,
     /// so the caller need not create a message.
     pub(super) fn is_full(&self) -> bool {
         self.found.len() >= PROBLEMS_MAX
     }
 
-    /// Counts a mistake without storing its message. Called when the report already holds
+    /// Counts an error without storing its message. Called when the report already holds
     /// `PROBLEMS_MAX` problems.
     pub(super) fn count(&mut self) {
         self.in_document += 1;
@@ -85,7 +85,7 @@ impl Mistakes {
         self.found.push(self.problem(path, place, message.into(), hint.into()));
     }
 
-    /// Adds a mistake, unless the current document already has one with this message.
+    /// Adds an error, unless the current document already has one with this message.
     pub(super) fn add_once(&mut self, path: &str, place: Place, message: &str, hint: &str) {
         let mut own = self.found.iter().rev().take(self.in_document);
         if self.is_full() || !own.any(|problem| problem.message == message) {
@@ -93,7 +93,7 @@ impl Mistakes {
         }
     }
 
-    /// Adds the mistake of a probe whose `$(target...)` references cannot be replaced.
+    /// Adds the error of a probe whose `$(target...)` references cannot be replaced.
     pub(super) fn unresolved(&mut self, path: &str, place: Place, error: LowerError) {
         let hint = match &error {
             LowerError::Undefined(name) if name.starts_with("params.") => {
@@ -105,12 +105,12 @@ impl Mistakes {
         self.add(path, place, error, hint);
     }
 
-    /// Calls `read`, and adds `hint` to the mistakes that it finds at `path`.
+    /// Calls `read`, and adds `hint` to the errors that it finds at `path`.
     pub(super) fn with_hint<T>(
         &mut self,
         path: &str,
         hint: &str,
-        read: impl FnOnce(&mut Mistakes) -> T,
+        read: impl FnOnce(&mut ValidationErrors) -> T,
     ) -> T {
         let before = self.found.len();
         let value = read(self);
