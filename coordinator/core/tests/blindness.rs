@@ -60,15 +60,15 @@ fn death_of_all_probers_pages_once_until_one_is_back() {
 
     assert_eq!(firing(&world), [BLIND]);
     let text = summary(&world, "fleet:probers");
-    assert_eq!(text, "Probity is blind: 2 checks without results (no working prober)");
+    assert_eq!(text, "Probity is missing data: 2 checks without results (no working prober)");
     world.delete("Probe", "shop");
     let text = summary(&world, "fleet:probers");
-    assert_eq!(text, "Probity is blind: 1 check without results (no working prober)");
+    assert_eq!(text, "Probity is missing data: 1 check without results (no working prober)");
     world.join("p1", "b");
     assert_eq!(firing(&world), [BLIND], "a connection is not a result");
     work(&mut world, "p1", 5);
     let text = summary(&world, "fleet:probers");
-    assert!(text.starts_with("resolved after 1 min 50 s: Probity was blind"), "{text}");
+    assert!(text.starts_with("resolved after 1 min 50 s: Probity was missing data"), "{text}");
     assert_eq!(firing(&world), NOTHING);
     assert_eq!(blindness::paged(&world.state).count(), 0);
 }

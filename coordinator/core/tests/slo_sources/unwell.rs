@@ -61,7 +61,7 @@ fn unreadable_source_sends_one_page_for_its_slos() {
     pass(&mut world, 2);
     let [page] = open(&world, "blind")[..] else { panic!("not one page") };
     let summary = words::of(&world.state, page).summary;
-    assert!(summary.starts_with("Probity is blind: 2 SLOs without data"), "{summary}");
+    assert!(summary.starts_with("Probity is missing data: 2 SLOs without data"), "{summary}");
     assert_eq!(open(&world, "blind-ticket").len(), 1, "for the SLO that never had data");
     pass(&mut world, 5);
     assert!(explain(&world, "web").rules[0].is_unknown);

@@ -82,7 +82,7 @@ fn check_whose_only_zone_is_deleted_is_blind_and_not_down() {
     places.world.apply(Op::RemoveProber(RemoveProber { name: "office".to_owned() }));
 
     assert_eq!(places.world.state.probers.len(), 1);
-    assert_told(pages(places.run(300)), &["FIRING: Probity is blind"]);
+    assert_told(pages(places.run(300)), &["FIRING: Probity is missing data"]);
     let blind = places.world.state.blind_checks.get(SHOP).expect("blind");
     assert_eq!(blind.error, "it has only ever worked from office");
 }

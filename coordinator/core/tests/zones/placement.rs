@@ -134,7 +134,7 @@ fn loss_of_its_zone_makes_a_private_check_blind_and_not_down() {
         places.join("vps");
         places.run(200);
         places.world.leave(&["office"]);
-        assert_told(places.run(300), &["FIRING: Probity is blind"]);
+        assert_told(places.run(300), &["FIRING: Probity is missing data"]);
     }
 }
 

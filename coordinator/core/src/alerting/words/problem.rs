@@ -386,7 +386,7 @@ fn blind(namespace: &str, Blind { checks, examples, .. }: &Blind) -> Parts {
         extent: format!("{checks} {noun}{} {lack}", if *checks == 1 { "" } else { "s" }),
         outlook: "an outage there would not alert".to_owned(),
         next_step: "`probity get probers` shows which probers are silent or unhealthy".to_owned(),
-        ..Parts::of_state("Probity", "blind")
+        ..Parts::of_state("Probity", "missing data")
     };
     let mut causes: Vec<String> = examples.iter().map(blind_cause).collect();
     causes.sort_unstable();
@@ -431,7 +431,7 @@ fn blind_slos(namespace: &str, count: u64, examples: &[BlindCheckRecord]) -> Par
         extent: format!("{count} {} without data", if count == 1 { "SLO" } else { "SLOs" }),
         outlook: "an outage there would not alert".to_owned(),
         next_step: "`probity get slos -A` shows why".to_owned(),
-        ..Parts::of_state("Probity", "blind")
+        ..Parts::of_state("Probity", "missing data")
     };
     // The readers of one namespace must not learn the names and the queries of another.
     let prefix = probity_proto::key::prefix(&[namespace]);
