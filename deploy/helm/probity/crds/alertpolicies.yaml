@@ -72,7 +72,7 @@ spec:
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     spec:
-                      description: A condition that is written in place.
+                      description: A condition that is defined inline.
                       nullable: true
                       properties:
                         condition:
@@ -137,7 +137,7 @@ spec:
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     spec:
-                      description: A target that is written in place.
+                      description: A target that is defined inline.
                       nullable: true
                       properties:
                         description:
@@ -169,7 +169,7 @@ spec:
             description: Written by the operator.
             properties:
               conditions:
-                description: "Ready: the coordinators have this version. Stalled: a person must correct it. Some kinds also have Notifies, Up, TargetsHeld or Tested."
+                description: "Ready: the coordinators have this version. Stalled: a user must correct it. Some kinds also have Notifies, Up, TargetsHeld or Tested."
                 items:
                   properties:
                     lastTransitionTime:

@@ -79,7 +79,7 @@ spec:
                     nullable: true
                     type: string
                   missingPercent:
-                    description: "Alerts if more than this share of the probers reports nothing. 100 switches the alert off. Range: 1 to 100. Default: 50."
+                    description: "Alerts if more than this percentage of the probers reports nothing. 100 switches the alert off. Range: 1 to 100. Default: 50."
                     nullable: true
                     type: integer
                   severity:
@@ -145,7 +145,7 @@ spec:
             description: Written by the operator.
             properties:
               conditions:
-                description: "Ready: the coordinators have this version. Stalled: a person must correct it. Some kinds also have Notifies, Up, TargetsHeld or Tested."
+                description: "Ready: the coordinators have this version. Stalled: a user must correct it. Some kinds also have Notifies, Up, TargetsHeld or Tested."
                 items:
                   properties:
                     lastTransitionTime:

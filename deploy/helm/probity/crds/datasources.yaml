@@ -43,7 +43,7 @@ spec:
                 nullable: true
                 properties:
                   aggregate:
-                    description: "Let the server sum the rates of counters. The answers are then small, and the counts are estimates. Default: false."
+                    description: "Let the server sum the rates of counters. The responses are then small, and the counts are estimates. Default: false."
                     nullable: true
                     type: boolean
                   auth:
@@ -108,7 +108,7 @@ spec:
                             additionalProperties:
                               nullable: true
                               x-kubernetes-preserve-unknown-fields: true
-                            description: Further parameters of the token request, such as audience.
+                            description: Additional parameters of the token request, such as audience.
                             nullable: true
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
@@ -140,7 +140,7 @@ spec:
                           nullable: true
                           x-kubernetes-preserve-unknown-fields: true
                       x-kubernetes-preserve-unknown-fields: true
-                    description: "Further headers of each query, as NAME: VALUE or NAME: {secretRef, prefix}."
+                    description: "Additional headers of each query, as NAME: VALUE or NAME: {secretRef, prefix}."
                     nullable: true
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
@@ -148,7 +148,7 @@ spec:
                     additionalProperties:
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
-                    description: Further parameters of each query, such as partial_response for Thanos.
+                    description: Additional parameters of each query, such as partial_response for Thanos.
                     nullable: true
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
@@ -250,7 +250,7 @@ spec:
             description: Written by the operator.
             properties:
               conditions:
-                description: "Ready: the coordinators have this version. Stalled: a person must correct it. Some kinds also have Notifies, Up, TargetsHeld or Tested."
+                description: "Ready: the coordinators have this version. Stalled: a user must correct it. Some kinds also have Notifies, Up, TargetsHeld or Tested."
                 items:
                   properties:
                     lastTransitionTime:

@@ -43,11 +43,11 @@ spec:
                 nullable: true
                 type: string
               dependents:
-                description: "suppress also holds back the alerts of the namespace's probes that depend on a selected one, while that one is down. Values: deliver, suppress. Default: deliver."
+                description: "suppress also mutes the alerts of the namespace's probes that depend on a selected one, while that one is down. Values: deliver, suppress. Default: deliver."
                 nullable: true
                 type: string
               notifications:
-                description: "suppress holds back notifications until the window ends, then sends them if the alert still fires. Values: suppress, deliver. Default: suppress."
+                description: "suppress mutes notifications until the window ends, then sends them if the alert still fires. Values: suppress, deliver. Default: suppress."
                 nullable: true
                 type: string
               probing:
@@ -110,7 +110,7 @@ spec:
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   targets:
-                    description: "Keys of targets. Only these targets of the probes are selected. The alerts of SLOs are not held back, so pause the targets too. Items: at most 50."
+                    description: "Keys of targets. Only these targets of the probes are selected. The alerts of SLOs are not suppressed, so pause the targets too. Items: at most 50."
                     items:
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
@@ -126,7 +126,7 @@ spec:
             description: Written by the operator.
             properties:
               conditions:
-                description: "Ready: the coordinators have this version. Stalled: a person must correct it. Some kinds also have Notifies, Up, TargetsHeld or Tested."
+                description: "Ready: the coordinators have this version. Stalled: a user must correct it. Some kinds also have Notifies, Up, TargetsHeld or Tested."
                 items:
                   properties:
                     lastTransitionTime:

@@ -87,7 +87,7 @@ spec:
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     percentile:
-                      description: "For slowerThan: the share of runs, in percent, that must not take longer. Range: above 0 and below 100. Default: 95."
+                      description: "For slowerThan: the percentage of runs that must not take longer. Range: above 0 and below 100. Default: 95."
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     severity:
@@ -256,7 +256,7 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                   dnssec:
                     description: >-
-                      Validates the answer on the prober (RFC 4035). This needs further queries to
+                      Validates the answer on the prober (RFC 4035). This needs additional queries to
                       the same server, which must answer for the whole chain.
                     nullable: true
                     properties:
@@ -278,16 +278,16 @@ spec:
                     nullable: true
                     properties:
                       dnssecOk:
-                        description: "Ask for DNSSEC signatures in the answer (the DO bit). Default: false."
+                        description: "Ask for DNSSEC signatures in the response (the DO bit). Default: false."
                         nullable: true
                         type: boolean
                       size:
-                        description: "Maximum size of an answer over UDP, in bytes. Range: 512 to 65535. Default: 1232."
+                        description: "Maximum size of a response over UDP, in bytes. Range: 512 to 65535. Default: 1232."
                         nullable: true
                         type: integer
                     x-kubernetes-preserve-unknown-fields: true
                   expect:
-                    description: Requirements for a good answer.
+                    description: Requirements for a good response.
                     nullable: true
                     properties:
                       additional:
@@ -478,7 +478,7 @@ spec:
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       flags:
-                        description: Flags that the answer must have (true) or must not have (false).
+                        description: Flags that the response must have (true) or must not have (false).
                         nullable: true
                         properties:
                           aa:
@@ -508,7 +508,7 @@ spec:
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       maxSize:
-                        description: "Maximum size of the whole answer in bytes. Range: 12 to 65535."
+                        description: "Maximum size of the whole response in bytes. Range: 12 to 65535."
                         nullable: true
                         type: integer
                       minAnswers:
@@ -523,7 +523,7 @@ spec:
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                       sameSerialAs:
-                        description: Further servers whose SOA serial for the name must be the same.
+                        description: Additional servers whose SOA serial for the name must be the same.
                         items:
                           nullable: true
                           x-kubernetes-preserve-unknown-fields: true
@@ -613,7 +613,7 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   transport:
-                    description: "With udp, a truncated answer is fetched again over TCP. tls is RFC 7858, and https is RFC 8484. Values: udp, tcp, tls, https. Default: udp."
+                    description: "With udp, a truncated response is fetched again over TCP. tls is RFC 7858, and https is RFC 8484. Values: udp, tcp, tls, https. Default: udp."
                     nullable: true
                     type: string
                   type:
@@ -641,7 +641,7 @@ spec:
                     nullable: true
                     type: string
                   warnWithin:
-                    description: "Runs warn when the registration ends within this time. An alert with warningFor tells. Range: 1d to 366d. Default: 21d."
+                    description: "Runs warn when the registration ends within this time. To be notified, add an alert with warningFor. Range: 1d to 366d. Default: 21d."
                     nullable: true
                     type: string
                 type: object
@@ -690,7 +690,7 @@ spec:
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   expect:
-                    description: Requirements for a good answer.
+                    description: Requirements for a good response.
                     nullable: true
                     properties:
                       status:
@@ -887,7 +887,7 @@ spec:
                                   nullable: true
                                   x-kubernetes-preserve-unknown-fields: true
                               x-kubernetes-preserve-unknown-fields: true
-                            description: Further parameters of the token request, such as audience.
+                            description: Additional parameters of the token request, such as audience.
                             nullable: true
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
@@ -941,7 +941,7 @@ spec:
                     nullable: true
                     type: boolean
                   expect:
-                    description: Requirements for a good answer.
+                    description: Requirements for a good response.
                     nullable: true
                     properties:
                       body:
@@ -1035,7 +1035,7 @@ spec:
                           nullable: true
                           properties:
                             absent:
-                              description: The answer must not have the header.
+                              description: The response must not have the header.
                               nullable: true
                               type: boolean
                             contains:
@@ -1059,7 +1059,7 @@ spec:
                               nullable: true
                               x-kubernetes-preserve-unknown-fields: true
                             present:
-                              description: The answer must have the header.
+                              description: The response must have the header.
                               nullable: true
                               type: boolean
                           type: object
@@ -1106,7 +1106,7 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   followRedirects:
-                    description: "How many redirects are followed. With 0, a redirect is an answer like any other. Credentials are sent only to the first host. Range: 0 to 50. Default: 0."
+                    description: "How many redirects are followed. With 0, a redirect is a response like any other. Credentials are sent only to the first host. Range: 0 to 50. Default: 0."
                     nullable: true
                     type: integer
                   form:
@@ -1269,7 +1269,7 @@ spec:
                                         nullable: true
                                         x-kubernetes-preserve-unknown-fields: true
                                     x-kubernetes-preserve-unknown-fields: true
-                                  description: Further parameters of the token request, such as audience.
+                                  description: Additional parameters of the token request, such as audience.
                                   nullable: true
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
@@ -1338,7 +1338,7 @@ spec:
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         expect:
-                          description: Requirements for a good answer.
+                          description: Requirements for a good response.
                           nullable: true
                           properties:
                             body:
@@ -1432,7 +1432,7 @@ spec:
                                 nullable: true
                                 properties:
                                   absent:
-                                    description: The answer must not have the header.
+                                    description: The response must not have the header.
                                     nullable: true
                                     type: boolean
                                   contains:
@@ -1456,7 +1456,7 @@ spec:
                                     nullable: true
                                     x-kubernetes-preserve-unknown-fields: true
                                   present:
-                                    description: The answer must have the header.
+                                    description: The response must have the header.
                                     nullable: true
                                     type: boolean
                                 type: object
@@ -1503,7 +1503,7 @@ spec:
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         followRedirects:
-                          description: "How many redirects are followed. With 0, a redirect is an answer like any other. Credentials are sent only to the first host. Range: 0 to 50. Default: 0."
+                          description: "How many redirects are followed. With 0, a redirect is a response like any other. Credentials are sent only to the first host. Range: 0 to 50. Default: 0."
                           nullable: true
                           type: integer
                         form:
@@ -1726,7 +1726,7 @@ spec:
                         nullable: true
                         type: integer
                       wait:
-                        description: "How long to wait for answers. Five hops are probed at the same time. Range: 10ms to 10s. Default: 1s."
+                        description: "How long to wait for replies. Five hops are probed at the same time. Range: 10ms to 10s. Default: 1s."
                         nullable: true
                         type: string
                     x-kubernetes-preserve-unknown-fields: true
@@ -1757,7 +1757,7 @@ spec:
                     nullable: true
                     type: string
                   firstByte:
-                    description: Waiting for the answer.
+                    description: Waiting for the response.
                     nullable: true
                     type: string
                   proxy:
@@ -1789,7 +1789,7 @@ spec:
                     nullable: true
                     type: string
                   transfer:
-                    description: Receiving the rest of the answer.
+                    description: Receiving the rest of the response.
                     nullable: true
                     type: string
                 x-kubernetes-preserve-unknown-fields: true
@@ -1834,7 +1834,7 @@ spec:
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   zones:
-                    description: "The zones that run the probe: their names, or all. Each gives one prober, and further hosts fill up to three. A listed zone counts even if the probe has never worked there. Items: 1 to 16."
+                    description: "The zones that run the probe: their names, or all. Each gives one prober, and additional hosts fill up to three. A listed zone counts even if the probe has never worked there. Items: 1 to 16."
                     items:
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
@@ -1859,7 +1859,7 @@ spec:
                     nullable: true
                     type: string
                   postOnly:
-                    description: "Refuse GET and HEAD, so that a mail scanner or a click on the URL is never a report. Default: false."
+                    description: "Reject GET and HEAD, so that a mail scanner or a click on the URL is never a report. Default: false."
                     nullable: true
                     type: boolean
                   timeZone:
@@ -1889,7 +1889,7 @@ spec:
                     nullable: true
                     type: string
                   servers:
-                    description: "Servers as udp://10.0.0.53 (TCP for truncated answers), tcp://10.0.0.53, tls://1.1.1.1#NAME or https://1.1.1.1/dns-query#NAME, where NAME is the name in the server's certificate. Items: 1 to 8. Required."
+                    description: "Servers as udp://10.0.0.53 (TCP for truncated responses), tcp://10.0.0.53, tls://1.1.1.1#NAME or https://1.1.1.1/dns-query#NAME, where NAME is the name in the server's certificate. Items: 1 to 8. Required."
                     items:
                       nullable: true
                       type: string
@@ -1906,7 +1906,7 @@ spec:
                 nullable: true
                 type: string
               slo:
-                description: "The share of runs that must be good in 30 days, such as 99.9%. It creates the SLO NAME-availability, which is changed and deleted with the probe. Range: above 94 and below 100."
+                description: "The percentage of runs that must be good in 30 days, such as 99.9%. It creates the SLO NAME-availability, which is changed and deleted with the probe. Range: above 94 and below 100."
                 nullable: true
                 x-kubernetes-preserve-unknown-fields: true
               sloPolicy:
@@ -1953,7 +1953,7 @@ spec:
                         nullable: true
                         type: string
                       servers:
-                        description: "DNS servers to query: udp://10.0.0.53 (TCP for truncated answers) or tcp://10.0.0.53. Items: at most 8. Default: the coordinator's resolver."
+                        description: "DNS servers to query: udp://10.0.0.53 (TCP for truncated responses) or tcp://10.0.0.53. Items: at most 8. Default: the coordinator's resolver."
                         items:
                           nullable: true
                           type: string
@@ -1981,7 +1981,7 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   httpSD:
-                    description: "Discovers targets over HTTP. The answer has the format of Prometheus' http_sd: [{targets: [host:port], labels: {}}], in JSON or YAML."
+                    description: "Discovers targets over HTTP. The response has the format of Prometheus' http_sd: [{targets: [host:port], labels: {}}], in JSON or YAML."
                     nullable: true
                     properties:
                       auth:
@@ -2374,7 +2374,7 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               udp:
-                description: Sends a datagram and waits for an answer.
+                description: Sends a datagram and waits for a response.
                 nullable: true
                 properties:
                   address:
@@ -2383,8 +2383,8 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                   expect:
                     description: >-
-                      Regular expression that an answer must match. Other answers are ignored.
-                      Without it, any answer is good.
+                      Regular expression that a response must match. Other responses are ignored.
+                      Without it, any response is good.
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   send:
@@ -2591,7 +2591,7 @@ spec:
             description: Written by the operator.
             properties:
               conditions:
-                description: "Ready: the coordinators have this version. Stalled: a person must correct it. Some kinds also have Notifies, Up, TargetsHeld or Tested."
+                description: "Ready: the coordinators have this version. Stalled: a user must correct it. Some kinds also have Notifies, Up, TargetsHeld or Tested."
                 items:
                   properties:
                     lastTransitionTime:

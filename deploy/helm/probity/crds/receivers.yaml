@@ -259,7 +259,7 @@ spec:
                     nullable: true
                     properties:
                       messages:
-                        description: "The most messages in one period. Further alerts wait, and share digests. Range: 4 to 100000. Required."
+                        description: "The most messages in one period. Additional alerts wait, and share digests. Range: 4 to 100000. Required."
                         nullable: true
                         type: integer
                       per:
@@ -452,7 +452,7 @@ spec:
                     nullable: true
                     properties:
                       messages:
-                        description: "The most messages in one period. Further alerts wait, and share digests. Range: 4 to 100000. Required."
+                        description: "The most messages in one period. Additional alerts wait, and share digests. Range: 4 to 100000. Required."
                         nullable: true
                         type: integer
                       per:
@@ -510,7 +510,7 @@ spec:
                     nullable: true
                     properties:
                       messages:
-                        description: "The most messages in one period. Further alerts wait, and share digests. Range: 4 to 100000. Required."
+                        description: "The most messages in one period. Additional alerts wait, and share digests. Range: 4 to 100000. Required."
                         nullable: true
                         type: integer
                       per:
@@ -648,7 +648,7 @@ spec:
                     nullable: true
                     properties:
                       messages:
-                        description: "The most messages in one period. Further alerts wait, and share digests. Range: 4 to 100000. Required."
+                        description: "The most messages in one period. Additional alerts wait, and share digests. Range: 4 to 100000. Required."
                         nullable: true
                         type: integer
                       per:
@@ -672,7 +672,7 @@ spec:
                           nullable: true
                           x-kubernetes-preserve-unknown-fields: true
                       x-kubernetes-preserve-unknown-fields: true
-                    description: "Further headers. A value can be {secretRef: NAME}, or contain $(secrets.NAME)."
+                    description: "Additional headers. A value can be {secretRef: NAME}, or contain $(secrets.NAME)."
                     nullable: true
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
@@ -789,7 +789,7 @@ spec:
             description: Written by the operator.
             properties:
               conditions:
-                description: "Ready: the coordinators have this version. Stalled: a person must correct it. Some kinds also have Notifies, Up, TargetsHeld or Tested."
+                description: "Ready: the coordinators have this version. Stalled: a user must correct it. Some kinds also have Notifies, Up, TargetsHeld or Tested."
                 items:
                   properties:
                     lastTransitionTime:

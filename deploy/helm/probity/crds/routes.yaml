@@ -51,7 +51,7 @@ spec:
             nullable: true
             properties:
               escalate:
-                description: "Further receivers for an incident that is not acknowledged in time. Items: at most 10."
+                description: "Additional receivers for an incident that is not acknowledged in time. Items: at most 10."
                 items:
                   nullable: true
                   properties:
@@ -126,7 +126,7 @@ spec:
                 nullable: true
                 x-kubernetes-preserve-unknown-fields: true
               repeatEvery:
-                description: "Time between reminders, until a person acknowledges. Without it, there are none. Range: 1s to 30d."
+                description: "Time between reminders, until a user acknowledges the incident. Without it, there are none. Range: 1s to 30d."
                 nullable: true
                 type: string
             type: object
@@ -137,7 +137,7 @@ spec:
             description: Written by the operator.
             properties:
               conditions:
-                description: "Ready: the coordinators have this version. Stalled: a person must correct it. Some kinds also have Notifies, Up, TargetsHeld or Tested."
+                description: "Ready: the coordinators have this version. Stalled: a user must correct it. Some kinds also have Notifies, Up, TargetsHeld or Tested."
                 items:
                   properties:
                     lastTransitionTime:

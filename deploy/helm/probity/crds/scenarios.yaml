@@ -88,7 +88,7 @@ spec:
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     source:
-                      description: "The name of the DataSource that answers the query. Default: prometheus."
+                      description: "The name of the DataSource that runs the query. Default: prometheus."
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     verdict:
@@ -267,7 +267,7 @@ spec:
                       nullable: true
                       type: string
                     maxErrors:
-                      description: "With verdict: up or outageAtMost: the highest share of bad runs during a fault."
+                      description: "With verdict: up or outageAtMost: the maximum error rate during a fault."
                       nullable: true
                       type: string
                     movesWithin:
@@ -275,7 +275,7 @@ spec:
                       nullable: true
                       type: string
                     outageAtMost:
-                      description: "Instead of verdict: the probe may be down for this long in a step, and must be back while the fault is in force. After this time, its pages are real. Range: 100ms to 1d."
+                      description: "Instead of verdict: the probe may be down for this long in a step, and must be back while the fault is active. After this time, its pages are real. Range: 100ms to 1d."
                       nullable: true
                       type: string
                     probe:
@@ -326,7 +326,7 @@ spec:
                 nullable: true
                 x-kubernetes-preserve-unknown-fields: true
               load:
-                description: "Commands that run from before the first fault until the last one is judged. The end of one stops nothing else. Items: at most 20."
+                description: "Commands that run from before the first fault until the last one is evaluated. The end of one stops nothing else. Items: at most 20."
                 items:
                   nullable: true
                   properties:
@@ -464,7 +464,7 @@ spec:
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     source:
-                      description: "The name of the DataSource that answers the query. Default: prometheus."
+                      description: "The name of the DataSource that runs the query. Default: prometheus."
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     verdict:
@@ -504,7 +504,7 @@ spec:
                       nullable: true
                       type: string
                     gate:
-                      description: A question. The game day waits until a person runs `probity gameday continue`.
+                      description: A question. The game day waits until a user runs `probity gameday continue`.
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     name:
@@ -593,7 +593,7 @@ spec:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                     repeat:
-                      description: "How often the step runs. Each turn is judged by itself. Range: 1 to 20."
+                      description: "How often the step runs. Each repetition is evaluated separately. Range: 1 to 20."
                       nullable: true
                       type: integer
                     run:
@@ -654,7 +654,7 @@ spec:
                       nullable: true
                       type: boolean
                     percent:
-                      description: "The share of the selected hosts or pods that get the faults. Range: 1 to 100. Default: 100."
+                      description: "The percentage of the selected hosts or pods that get the faults. Range: 1 to 100. Default: 100."
                       nullable: true
                       type: integer
                     pods:
@@ -733,7 +733,7 @@ spec:
             description: Written by the operator.
             properties:
               conditions:
-                description: "Ready: the coordinators have this version. Stalled: a person must correct it. Some kinds also have Notifies, Up, TargetsHeld or Tested."
+                description: "Ready: the coordinators have this version. Stalled: a user must correct it. Some kinds also have Notifies, Up, TargetsHeld or Tested."
                 items:
                   properties:
                     lastTransitionTime:

@@ -43,7 +43,7 @@ spec:
                 nullable: true
                 x-kubernetes-preserve-unknown-fields: true
               ratioMetric:
-                description: The share of good events. Exactly one of good, bad, raw.
+                description: The ratio of good events. Exactly one of good, bad, raw.
                 nullable: true
                 properties:
                   bad:
@@ -215,7 +215,7 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   rawType:
-                    description: "Whether raw is the share of successes or of failures. Values: success, failure."
+                    description: "Whether raw is the ratio of successes or of failures. Values: success, failure."
                     nullable: true
                     type: string
                   total:
@@ -336,7 +336,7 @@ spec:
             description: Written by the operator.
             properties:
               conditions:
-                description: "Ready: the coordinators have this version. Stalled: a person must correct it. Some kinds also have Notifies, Up, TargetsHeld or Tested."
+                description: "Ready: the coordinators have this version. Stalled: a user must correct it. Some kinds also have Notifies, Up, TargetsHeld or Tested."
                 items:
                   properties:
                     lastTransitionTime:

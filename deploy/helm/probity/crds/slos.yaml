@@ -71,7 +71,7 @@ spec:
                       nullable: true
                       type: string
                     metadata:
-                      description: Identifies a policy that is written in place.
+                      description: Identifies a policy that is defined inline.
                       nullable: true
                       properties:
                         annotations:
@@ -93,7 +93,7 @@ spec:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                     spec:
-                      description: A policy that is written in place.
+                      description: A policy that is defined inline.
                       nullable: true
                       properties:
                         alertWhenBreaching:
@@ -130,7 +130,7 @@ spec:
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                               spec:
-                                description: A condition that is written in place.
+                                description: A condition that is defined inline.
                                 nullable: true
                                 properties:
                                   condition:
@@ -195,7 +195,7 @@ spec:
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                               spec:
-                                description: A target that is written in place.
+                                description: A target that is defined inline.
                                 nullable: true
                                 properties:
                                   description:
@@ -234,7 +234,7 @@ spec:
                 nullable: true
                 x-kubernetes-preserve-unknown-fields: true
               indicator:
-                description: "What is measured: an SLI that is written in place."
+                description: "What is measured: an SLI that is defined inline."
                 nullable: true
                 properties:
                   apiVersion:
@@ -258,7 +258,7 @@ spec:
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                       ratioMetric:
-                        description: The share of good events. Exactly one of good, bad, raw.
+                        description: The ratio of good events. Exactly one of good, bad, raw.
                         nullable: true
                         properties:
                           bad:
@@ -430,7 +430,7 @@ spec:
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                           rawType:
-                            description: "Whether raw is the share of successes or of failures. Values: success, failure."
+                            description: "Whether raw is the ratio of successes or of failures. Values: success, failure."
                             nullable: true
                             type: string
                           total:
@@ -562,13 +562,13 @@ spec:
                       x-kubernetes-preserve-unknown-fields: true
                     displayName:
                       description: >-
-                        A name for people. Commands call a further objective SLO.NAME, where NAME is
+                        A display name. Commands call an additional objective SLO.NAME, where NAME is
                         this text in lower case with - for other characters. If that is empty, a number or
                         not unique, NAME is the position from 1.
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     indicator:
-                      description: "What is measured: an SLI that is written in place."
+                      description: "What is measured: an SLI that is defined inline."
                       nullable: true
                       properties:
                         apiVersion:
@@ -592,7 +592,7 @@ spec:
                               nullable: true
                               x-kubernetes-preserve-unknown-fields: true
                             ratioMetric:
-                              description: The share of good events. Exactly one of good, bad, raw.
+                              description: The ratio of good events. Exactly one of good, bad, raw.
                               nullable: true
                               properties:
                                 bad:
@@ -764,7 +764,7 @@ spec:
                                   type: object
                                   x-kubernetes-preserve-unknown-fields: true
                                 rawType:
-                                  description: "Whether raw is the share of successes or of failures. Values: success, failure."
+                                  description: "Whether raw is the ratio of successes or of failures. Values: success, failure."
                                   nullable: true
                                   type: string
                                 total:
@@ -890,7 +890,7 @@ spec:
                       nullable: true
                       type: string
                     target:
-                      description: "The share of events, runs or slices that must be good, such as 0.999. Range: above 0 and below 1."
+                      description: "The ratio of events, runs or slices that must be good, such as 0.999. Range: above 0 and below 1."
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     targetPercent:
@@ -898,7 +898,7 @@ spec:
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     timeSliceTarget:
-                      description: "With Timeslices: a slice is good if its share of good events reaches this. Range: above 0 and at most 1."
+                      description: "With Timeslices: a slice is good if its ratio of good events reaches this. Range: above 0 and at most 1."
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     timeSliceWindow:
@@ -961,7 +961,7 @@ spec:
                 description: The rest of the error budget, if known.
                 type: string
               conditions:
-                description: "Ready: the coordinators have this version. Stalled: a person must correct it. Some kinds also have Notifies, Up, TargetsHeld or Tested."
+                description: "Ready: the coordinators have this version. Stalled: a user must correct it. Some kinds also have Notifies, Up, TargetsHeld or Tested."
                 items:
                   properties:
                     lastTransitionTime:
