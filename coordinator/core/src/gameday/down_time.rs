@@ -11,8 +11,8 @@ use probity_proto::v1::*;
 
 use super::clocks::{self, Clock};
 use super::outage_bounds::{self, DownTime};
-use super::tracks::Track;
-use super::{extra_runs, interruptions, older_stores, readings, streaks};
+use super::tracks::{self, Track};
+use super::{extra_runs, interruptions, older_stores, readings, step_runs, streaks};
 use crate::checks::zones::evaluation::{Evaluation, Pattern};
 use crate::checks::zones::excuses;
 use crate::checks::zones::record::{self, zone_of};
@@ -96,6 +96,13 @@ fn of_check(
     if record.is_none_or(|record| checks::push_spec(record).is_none()) {
         let zones = by_zone(state, record, &tracks, day.started_at_us);
         found.interruptions = interruptions::find(&zones, &time);
+    }
+    let errors = found.interruptions.iter().filter(|one| one.has_errors());
+    if let Some(errors_end_us) = errors.map(|one| one.time.end).max()
+        && errors_end_us > step_runs::counted_until_us(state, steps)
+    {
+        let until_recovery = clock.injected.at_us..errors_end_us;
+        found.lasting_errors_ppm = tracks::error_rate_ppm(&tracks, &until_recovery);
     }
     if record.is_none() {
         // The outage of a target ends with its removal.

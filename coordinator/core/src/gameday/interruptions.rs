@@ -43,6 +43,11 @@ impl Interruption {
         matches!(self.kind, Kind::Errors | Kind::Hang)
     }
 
+    /// Whether runs failed, so that `maxErrors` may allow it.
+    pub(super) fn has_errors(&self) -> bool {
+        matches!(self.kind, Kind::Errors | Kind::OneProber)
+    }
+
     pub(super) fn describe(&self, probe: &str) -> String {
         let place = zone::shown(&self.place);
         let length = measured(length_us(&self.time) as f64 / 1e6);

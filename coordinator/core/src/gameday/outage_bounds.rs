@@ -34,6 +34,8 @@ pub(super) struct DownTime {
     pub(super) watched_until_us: i64,
     /// What the zones have seen, each by itself.
     pub(super) interruptions: Vec<Interruption>,
+    /// If errors have outlasted the faults: the error rate from the injection until their end.
+    pub(super) lasting_errors_ppm: u64,
 }
 
 impl DownTime {
@@ -54,6 +56,7 @@ impl DownTime {
         self.lasting.extend(other.lasting);
         self.unrest.extend(other.unrest);
         self.interruptions.extend(other.interruptions);
+        self.lasting_errors_ppm = self.lasting_errors_ppm.max(other.lasting_errors_ppm);
         self.strays_us.extend(other.strays_us);
     }
 
@@ -167,6 +170,7 @@ pub(super) fn measure(
         late_us,
         watched_until_us: time.end,
         interruptions: Vec::new(),
+        lasting_errors_ppm: 0,
     }
 }
 

@@ -143,6 +143,12 @@ fn in_force(state: &State, step: &PlannedStep, class: Class) -> Option<Range<i64
     Some(start..ends.fold(planned_end, i64::min))
 }
 
+/// The time from which runs no longer count for these steps.
+pub(super) fn counted_until_us(state: &State, steps: &[PlannedStep]) -> i64 {
+    let times = steps.iter().filter_map(|step| in_force(state, step, Class::Bad));
+    times.map(|time| time.end).max().unwrap_or(i64::MAX)
+}
+
 fn entry<'a>(all: &'a mut Vec<StepRuns>, step: u32, probe: &str, check: &str) -> &'a mut StepRuns {
     let find =
         |c: &str| all.iter().position(|r| r.step == step && r.check == c && r.probe == probe);

@@ -145,6 +145,22 @@ pub(super) fn when(edges: &[i64], holds: impl Fn(i64) -> bool) -> Vec<Range<i64>
     Times::of(edges.windows(2).filter(|pair| holds(pair[0])).map(|pair| pair[0]..pair[1])).0
 }
 
+/// The share of bad runs during `time`, weighted by the time that each run stands for.
+pub(super) fn error_rate_ppm(all: &[Track<'_>], time: &Range<i64>) -> u64 {
+    let (mut good_us, mut bad_us) = (0, 0);
+    for track in all {
+        for pair in edges([track].into_iter(), time).windows(2) {
+            let length_us = u128::from(pair[1].abs_diff(pair[0]));
+            if track.good.contain(pair[0]) {
+                good_us += length_us;
+            } else if track.failing.contain(pair[0]) {
+                bad_us += length_us;
+            }
+        }
+    }
+    (bad_us * 1_000_000 / (good_us + bad_us).max(1)) as u64
+}
+
 fn whole(chain: &[Range<i64>]) -> Range<i64> {
     chain[0].start..chain[chain.len() - 1].end
 }

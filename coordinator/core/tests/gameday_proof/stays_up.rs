@@ -55,6 +55,19 @@ fn max_errors_permits_errors_only_during_the_fault() {
 }
 
 #[test]
+fn max_errors_counts_errors_that_outlast_the_fault() {
+    for (length_s, result) in [(4, Passed), (25, Failed)] {
+        let from_us = FAULT_US - 2 * S;
+        let outage = from_us..from_us + length_s * S;
+        let truth = Truth { outage, hangs: false, ..Truth::new(0, 0..1) };
+
+        let day = Lab::new(&truth).run(max_errors(10));
+
+        assert_eq!(day.result(), result, "{length_s} s: {:?}", day.measured);
+    }
+}
+
+#[test]
 fn pause_for_retry_after_is_inconclusive_and_named() {
     let outage = 15 * S..16 * S;
     let truth = Truth { outage, hangs: false, pause_us: 120 * S as u64, ..Truth::new(0, 0..1) };

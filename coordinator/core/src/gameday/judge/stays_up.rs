@@ -2,7 +2,7 @@
 //! isolated failures.
 //!
 //! `maxErrors` replaces that limit for the errors that it counts. It permits neither hanging
-//! requests nor an outage that begins after the undo.
+//! requests nor an outage that begins after the undo. Errors that outlast the fault count too.
 
 use std::collections::BTreeSet;
 
@@ -31,10 +31,24 @@ pub(super) fn line(case: &Case<'_>, errors_max_ppm: Option<u32>) -> Line {
         return line;
     }
     if let Some(max_ppm) = errors_max_ppm {
-        return steady::limit_errors(case, line, max_ppm);
+        return limit_lasting_errors(case, steady::limit_errors(case, line, max_ppm), max_ppm);
     }
     steady::note_bad_runs(case, &mut line);
     line
+}
+
+/// Otherwise a long outage would pass if it began in the last seconds of the fault.
+fn limit_lasting_errors(case: &Case<'_>, line: Line, max_ppm: u32) -> Line {
+    if !line.measured.ok || !case.state.follows(Rule::OneMeasurement) {
+        return line;
+    }
+    let time = down_time::of_step(case.state, case.day, case.subject, &case.clock);
+    let rate_ppm = time.map_or(0, |time| time.lasting_errors_ppm);
+    if rate_ppm <= max_ppm.into() {
+        return line;
+    }
+    let note = format!("{}; the errors continued after the fault", counts(case));
+    line.judged(false, &steady::errors_text(rate_ppm.next_multiple_of(100)), note)
 }
 
 fn by_runs(case: &Case<'_>, mut line: Line, errors_max_ppm: Option<u32>) -> Line {
