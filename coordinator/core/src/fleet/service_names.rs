@@ -3,8 +3,8 @@
 //!
 //! The check runs on the installation's own probers, which have joined without an invitation.
 //! Another zone may take it only if no own prober exists, or if all own results are NXDOMAIN.
-//! An own prober keeps trying, because a probe is often applied before its Service. Any other
-//! result there, good or bad, brings the check back permanently.
+//! An own prober keeps trying, because a probe is often applied before its Service. Once the name
+//! exists there, the check comes back permanently. A failure of the resolver shows neither.
 
 use probity_proto::host_scope::is_kubernetes_service;
 use probity_proto::reason::Class;
@@ -66,6 +66,7 @@ pub(super) fn learn(state: &mut State, span: &SlotSpan<'_>) -> bool {
     if matches!(record::service_cluster(check), ServiceCluster::Any | ServiceCluster::Own)
         || check.generation != a.generation
         || span.reason.class() == Class::Missed
+        || is_resolver_failure(span.reason)
         || !state.probers.holds(&a.prober)
         || state.invited.holds(&a.prober)
     {
@@ -73,6 +74,11 @@ pub(super) fn learn(state: &mut State, span: &SlotSpan<'_>) -> bool {
     }
     let is_absent = span.reason == Reason::DnsNxdomain;
     store(state, &a.check, if is_absent { ServiceCluster::Other } else { ServiceCluster::Own })
+}
+
+fn is_resolver_failure(reason: Reason) -> bool {
+    use Reason::{DnsError, DnsRefused, DnsServfail, DnsTimeout};
+    matches!(reason, DnsError | DnsRefused | DnsServfail | DnsTimeout)
 }
 
 /// Whether these are late runs from another cluster, which has lost the check.

@@ -65,6 +65,20 @@ fn service_of_another_cluster_stays_where_it_first_succeeds() {
 }
 
 #[test]
+fn failure_of_the_own_resolver_does_not_take_the_check_from_its_cluster() {
+    let mut places = clusters(World::new(), |_| {});
+    places.set("prod", "", Reason::DnsNxdomain);
+    places.set("staging", "", Reason::DnsNxdomain);
+    places.run(300);
+    for reason in [Reason::DnsTimeout, Reason::DnsServfail, Reason::DnsNxdomain] {
+        places.set("prod", "", reason);
+        assert_eq!(pages(places.run(120)), NOTHING);
+    }
+    places.set("test", "", Reason::ConnectRefused);
+    assert_told(pages(places.run(90)), &["FIRING: shop is down"]);
+}
+
+#[test]
 fn own_service_that_starts_late_gets_its_check_back() {
     for setting in SETTINGS {
         for (reason, expected) in
