@@ -197,10 +197,23 @@ fn deleted_receiver_is_kept_until_it_has_its_resolve() {
 }
 
 #[test]
-fn deleted_receiver_that_never_got_the_alert_needs_no_resolve() {
+fn deleted_receiver_gets_the_resolve_of_an_unconfirmed_alert() {
     let mut world = world(webhook("http://a.example"));
     report_for(&mut world, 30, Reason::ConnectRefused);
     answer(&mut world, false, false);
+
+    delete_receiver(&mut world);
+    world.delete("SLO", "web-slo");
+
+    assert!(row(&world).resolved && outbox::due(&row(&world), world.time_us));
+    assert!(has_destination(&world.state, &row(&world)));
+}
+
+#[test]
+fn deleted_receiver_that_rejected_the_alert_needs_no_resolve() {
+    let mut world = world(webhook("http://a.example"));
+    report_for(&mut world, 30, Reason::ConnectRefused);
+    answer(&mut world, false, true);
 
     delete_receiver(&mut world);
 

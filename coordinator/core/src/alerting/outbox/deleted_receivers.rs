@@ -72,7 +72,7 @@ fn is_open(row: &OutboxRecord) -> bool {
     !matches!(Stage::of(row), Stage::Resolved | Stage::Dropped)
 }
 
-/// Whether the alert was delivered, or its first attempt may be in progress.
+/// An attempt that seemed to fail may have arrived, as after a timeout or a proxy's 504.
 fn may_have_arrived(row: &OutboxRecord) -> bool {
-    row.delivered_revision != 0 || row.offered && row.undelivered_since_us == 0
+    row.delivered_revision != 0 || row.offered && !row.given_up
 }
