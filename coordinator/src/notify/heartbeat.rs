@@ -315,10 +315,7 @@ fn covered_receivers(
     }
     if !namespace.is_empty() {
         if lacks_route(state, namespace) {
-            return Err(format!(
-                "the alerts of namespace {namespace} cannot notify anybody: apply a Receiver and \
-                 a Route that names it"
-            ));
+            return Err(describe_lack_of_route(namespace));
         }
         let all = state.resources.prefix(&key::prefix(&[ResourceKind::Receiver.name(), namespace]));
         return Ok(all.filter_map(|r| found(namespace, &r.name)).collect());
@@ -332,7 +329,22 @@ fn covered_receivers(
         let Some(Spec::Route(route)) = &resource.spec else { continue };
         covered.extend(route.receivers.iter().filter_map(|r| found(&resource.namespace, r)));
     }
+    if covered.is_empty() {
+        let receivers = state.resources.prefix("Receiver/").map(|r| r.namespace.as_str());
+        let open = state.outbox.iter().map(|row| row.namespace.as_str());
+        let namespaces: BTreeSet<&str> = receivers.chain(open).collect();
+        if let Some(namespace) = namespaces.into_iter().find(|name| lacks_route(state, name)) {
+            return Err(describe_lack_of_route(namespace));
+        }
+    }
     Ok(covered)
+}
+
+fn describe_lack_of_route(namespace: &str) -> String {
+    format!(
+        "the alerts of namespace {namespace} cannot notify anybody: apply a Receiver and a Route \
+         that names it"
+    )
 }
 
 /// Whether a namespace is meant to send notifications, but has no route. A namespace whose alerts

@@ -190,6 +190,27 @@ fn cluster_switch_is_silent_if_no_receiver_can_be_notified() {
 }
 
 #[test]
+fn cluster_switch_stops_with_the_last_route() {
+    let mut state = state(&[("shop", "pager"), ("search", "chat")], &[]);
+    state.resources.put(Resource {
+        kind: "SLO".to_owned(),
+        namespace: "shop".to_owned(),
+        name: "web".to_owned(),
+        spec: Some(Spec::Slo(Default::default())),
+        ..Resource::default()
+    });
+    let covered = |state: &State| {
+        covered_receivers(state, &switch("", ""), &UrgentReceivers::of(state), 0).is_ok()
+    };
+
+    state.resources.remove(&resource_key("Route", "shop", "pager"));
+    assert!(covered(&state), "another namespace can be notified");
+
+    state.resources.remove(&resource_key("Route", "search", "chat"));
+    assert!(!covered(&state));
+}
+
+#[test]
 fn namespace_without_a_route_stops_its_switch_unless_it_is_only_scraped() {
     let mut state = state(&[("shop", "pager")], &[]);
     let calls = |state: &State| checked(state, &switch("shop", "")).is_ok();
