@@ -422,3 +422,27 @@ fn aborted_game_day_says_never_only_of_an_event_whose_time_had_passed() {
         assert_eq!(said, lines, "aborted after {held_us} us");
     }
 }
+
+#[test]
+fn one_namespace_can_run_only_half_of_all_game_days() {
+    let mut world = World::new();
+    world.join("p0", "a");
+    let mut started = Vec::new();
+
+    for namespace in ["shop", "pay", "search"] {
+        let before = probity_core::gameday::running(&world.state).len();
+        for n in 0..20 {
+            let name = format!("{namespace}-{n}");
+            let plan = GameDayPlan {
+                namespace: namespace.to_owned(),
+                scenario: name.clone(),
+                ..game_day::plan(vec![game_day::step("cut", &name, 60)], Vec::new())
+            };
+            let start = StartGameDay { plan: Some(plan), ..StartGameDay::default() };
+            world.apply(Op::StartGameDay(start));
+        }
+        started.push(probity_core::gameday::running(&world.state).len() - before);
+    }
+
+    assert_eq!(started, [16, 16, 0]);
+}

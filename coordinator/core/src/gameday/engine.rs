@@ -9,9 +9,10 @@ use super::observe::observe;
 use super::readiness::{self, Obstacle};
 use super::timeline::{self, Event, note};
 use super::{
-    RUNNING_MAX, clocks, closing_checks, commands, conditions, down_time, end_of_steps_us,
-    extra_runs, failure_ticket, faults, helper_steps, helpers, judge, key, lanes, overlap,
-    rate_limits, report, responses, retention, sick_probers, steps, traces, undo, version_1,
+    ALL_RUNNING_MAX, RUNNING_MAX, clocks, closing_checks, commands, conditions, down_time,
+    end_of_steps_us, extra_runs, failure_ticket, faults, helper_steps, helpers, judge, key, lanes,
+    overlap, rate_limits, report, responses, retention, sick_probers, steps, traces, undo,
+    version_1,
 };
 use crate::alerting::conditions::watched;
 use crate::refusal::refused;
@@ -62,8 +63,12 @@ pub(crate) fn start(state: &mut State, op: &StartGameDay, actor: &str) -> Result
 /// Refuses to start a game day if too many are already running, if its scenario is already
 /// running, or if it would overlap with another.
 fn check_may_start(state: &State, plan: &GameDayPlan) -> Result<(), Refused> {
-    if super::running(state).len() >= RUNNING_MAX {
-        let message = format!("{RUNNING_MAX} game days are already running, which is the limit");
+    let running = || state.game_days.iter().filter(|day| day.phase() != GameDayPhase::Ended);
+    let own = running().flat_map(|day| &day.plan).filter(|own| own.namespace == plan.namespace);
+    let all_max = if state.follows(Rule::NamespaceShares) { ALL_RUNNING_MAX } else { RUNNING_MAX };
+    let limits = [(running().count(), all_max), (own.count(), RUNNING_MAX)];
+    if let Some((_, max)) = limits.into_iter().find(|(count, max)| count >= max) {
+        let message = format!("{max} game days are already running, which is the limit");
         return Err(refused(RefusalCode::Conflict, message));
     }
     if of_scenario(state, plan).any(|d| d.phase() != GameDayPhase::Ended) {

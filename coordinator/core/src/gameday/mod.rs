@@ -90,8 +90,10 @@ use probity_proto::v1::*;
 
 use crate::state::State;
 
-/// How many game days may run at once.
+/// How many game days may run at once in one namespace.
 pub const RUNNING_MAX: usize = 16;
+/// The same for all namespaces. A running game day cannot give way, so one namespace gets half.
+const ALL_RUNNING_MAX: usize = 2 * RUNNING_MAX;
 /// The lease of a fault: how long the leader's order to inject the fault stays valid without
 /// renewal.
 ///

@@ -117,7 +117,8 @@ rules! {
     HistoryOutlastsSteps = 6;
     /// The hourly history is kept for over two years instead of 90 days.
     HistoryForYears = 6;
-    /// A full table loses the records of its largest namespace, and namespaces share the drills.
+    /// A full table loses the records of its largest namespace, and namespaces share the drills
+    /// and the game days.
     NamespaceShares = 6;
     /// A prober that keeps missing runs because of an overload gets a ticket.
     OverloadTicket = 6;
