@@ -26,7 +26,10 @@ const SUSPECTED_US: i64 = 150 * SECOND_US;
 /// A look pays for this many requests when it begins, and for the rest when it ends.
 const DEPOSIT: i64 = 8;
 /// Limits memory and sockets.
-const LOOKS_MAX: usize = 32;
+const LOOKS_MAX: usize = 64;
+/// A look cannot wait for its turn, so one namespace gets half of the looks and of their requests.
+const NAMESPACE_LOOKS_MAX: usize = LOOKS_MAX / 2;
+const NAMESPACE_LOOK_LIMIT: Limit = Limit { burst: 300, request_us: SECOND_US / 10 };
 /// How often idle hosts are forgotten.
 const SWEEP_US: u64 = 10 * SECOND_US as u64;
 
@@ -50,7 +53,7 @@ impl Traffic {
         match self {
             Traffic::ExtraRun => Limit { burst: 20, request_us: SECOND_US / 20 },
             Traffic::GameDay => Limit { burst: 100, request_us: SECOND_US / 100 },
-            Traffic::Look => Limit { burst: 300, request_us: SECOND_US / 10 },
+            Traffic::Look => Limit { burst: 600, request_us: SECOND_US / 20 },
         }
     }
 }
@@ -80,6 +83,13 @@ impl Host {
     }
 }
 
+/// What the looks of one namespace use.
+#[derive(Debug, Default)]
+struct Share {
+    looks: usize,
+    bucket: i64,
+}
+
 /// The limits of one prober.
 #[derive(Debug, Default)]
 pub struct Limiter {
@@ -89,7 +99,8 @@ pub struct Limiter {
     /// The host of each assignment that has a requested pause.
     requesters: BTreeMap<u64, String>,
     prober: Buckets,
-    looks: usize,
+    /// The namespaces with a recent look.
+    shares: BTreeMap<String, Share>,
     now_us: i64,
     swept_at_us: i64,
 }
@@ -107,6 +118,7 @@ impl Limiter {
             host.requested.retain(|_, until_us| *until_us > now_us);
             host.quiet_at_us > now_us || host.buckets.iter().any(|full_at_us| *full_at_us > now_us)
         });
+        self.shares.retain(|_, share| share.looks > 0 || share.bucket > now_us);
         let hosts = &self.hosts;
         self.requesters.retain(|id, name| {
             hosts.get(name.as_str()).is_some_and(|host| host.requested.contains_key(id))
@@ -118,6 +130,7 @@ impl Limiter {
         let shift = |at_us: &mut i64| *at_us = at_us.saturating_add(step_us);
         shift(&mut self.now_us);
         self.prober.iter_mut().for_each(shift);
+        self.shares.values_mut().for_each(|share| shift(&mut share.bucket));
         for host in self.hosts.values_mut() {
             host.buckets.iter_mut().chain(host.requested.values_mut()).for_each(shift);
             shift(&mut host.suspected_until_us);
@@ -179,19 +192,32 @@ impl Limiter {
     }
 
     /// Returns whether the buckets allow a look. If so, the caller must call [`Limiter::end_look`].
-    pub fn begin_look(&mut self, host: &str) -> bool {
-        let may_begin = self.looks < LOOKS_MAX && self.has_requests(Traffic::Look, host);
-        if may_begin {
-            self.looks += 1;
-            self.pay(Traffic::Look, host, DEPOSIT);
+    pub fn begin_look(&mut self, namespace: &str, host: &str) -> bool {
+        let has_share = self.shares.get(namespace).is_none_or(|share| {
+            share.looks < NAMESPACE_LOOKS_MAX
+                && NAMESPACE_LOOK_LIMIT.has_requests(share.bucket, self.now_us)
+        });
+        if !has_share
+            || !self.has_requests(Traffic::Look, host)
+            || self.shares.values().map(|share| share.looks).sum::<usize>() >= LOOKS_MAX
+        {
+            return false;
         }
-        may_begin
+        let share = self.shares.entry(namespace.to_owned()).or_default();
+        share.looks += 1;
+        NAMESPACE_LOOK_LIMIT.pay(&mut share.bucket, DEPOSIT, self.now_us);
+        self.pay(Traffic::Look, host, DEPOSIT);
+        true
     }
 
     /// Ends a look that has made this many requests.
-    pub fn end_look(&mut self, host: &str, requests: u32) {
-        self.looks -= 1;
-        self.pay(Traffic::Look, host, (i64::from(requests) - DEPOSIT).max(0));
+    pub fn end_look(&mut self, namespace: &str, host: &str, requests: u32) {
+        let rest = (i64::from(requests) - DEPOSIT).max(0);
+        if let Some(share) = self.shares.get_mut(namespace) {
+            share.looks -= 1;
+            NAMESPACE_LOOK_LIMIT.pay(&mut share.bucket, rest, self.now_us);
+        }
+        self.pay(Traffic::Look, host, rest);
     }
 
     /// Whether the prober has no request left for any host.
@@ -242,8 +268,8 @@ mod tests {
             for run in 0..RUNS {
                 let host = (run % hosts).to_string();
                 limiter.set_time(run * 3_000);
-                if limiter.begin_look(&host) {
-                    limiter.end_look(&host, 17);
+                if limiter.begin_look("shop", &host) {
+                    limiter.end_look("shop", &host, 17);
                     requests += 17;
                 }
             }
@@ -257,12 +283,27 @@ mod tests {
     fn busy_host_leaves_requests_for_other_hosts_and_other_traffic() {
         let mut limiter = Limiter::default();
 
-        while limiter.begin_look("busy") {
-            limiter.end_look("busy", 20);
+        while limiter.begin_look("shop", "busy") {
+            limiter.end_look("shop", "busy", 20);
         }
 
-        assert!(limiter.begin_look("other"));
+        assert!(limiter.begin_look("shop", "other"));
         assert!(limiter.has_requests(ExtraRun, "busy"));
+    }
+
+    #[test]
+    fn mass_failure_leaves_looks_for_another_namespace() {
+        for looks_hang in [true, false] {
+            let mut limiter = Limiter::default();
+            for host in (0..1_000).map(|host| host.to_string()) {
+                if limiter.begin_look("shop", &host) && !looks_hang {
+                    limiter.end_look("shop", &host, 17);
+                }
+            }
+
+            assert!(!limiter.begin_look("shop", "other"));
+            assert!(limiter.begin_look("pay", "other"));
+        }
     }
 
     #[test]

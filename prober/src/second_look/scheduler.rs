@@ -7,6 +7,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
+use probity_proto::check::CheckName;
 use probity_proto::endpoint::rate_limit_key;
 use probity_proto::reason::Class;
 use probity_proto::v1::{CheckSpec, Reason, SecondLook};
@@ -78,13 +79,17 @@ impl Looks {
             return false;
         };
         let host = || rate_limit_key(info.check, spec).to_owned();
-        let Some((pace, past, host)) = self.begin(assignment, run, host) else { return false };
+        let namespace = CheckName::parse(info.check).map_or("", |name| name.namespace);
+        let Some((pace, past, host)) = self.begin(assignment, namespace, run, host) else {
+            return false;
+        };
         let plan = plan::of(spec, kind, run, pace);
         let (looks, spec, check) = (self.clone(), spec.clone(), info.check.to_owned());
         let (n, run) = (info.n, run.clone());
         let ended_at_us = info.started_at_us + (run.offset + run.duration).as_micros() as i64;
         let is_awaited = pace == Pace::Quick && run.reason.class() == Class::Bad;
-        let mut ending = Ending { looks, assignment, host, result: None };
+        let namespace = namespace.to_owned();
+        let mut ending = Ending { looks, assignment, namespace, host, result: None };
         tokio::spawn(async move {
             let subject =
                 Subject { check: &check, spec: &spec, run: &run, past, pace, ended_at_us };
@@ -98,6 +103,7 @@ impl Looks {
     fn begin(
         &self,
         assignment: u64,
+        namespace: &str,
         run: &RunResult,
         host: impl FnOnce() -> String,
     ) -> Option<(Pace, Past, String)> {
@@ -122,7 +128,7 @@ impl Looks {
         let host = host();
         let mut limiter = self.limiter.lock();
         let is_paused = !plan::is_rejected(run) && limiter.pauses_look(&host, assignment);
-        if is_memory_scarce() || is_paused || !limiter.begin_look(&host) {
+        if is_memory_scarce() || is_paused || !limiter.begin_look(namespace, &host) {
             self.health.count_look(LookOutcome::Skipped, 0);
             return None;
         }
@@ -149,6 +155,7 @@ impl Looks {
 struct Ending {
     looks: Arc<Looks>,
     assignment: u64,
+    namespace: String,
     host: String,
     result: Option<(SecondLook, Cost)>,
 }
@@ -160,7 +167,7 @@ impl Ending {
 
     fn inform_limiter(&self, cost: Cost) {
         let mut limiter = self.looks.limiter.lock();
-        limiter.end_look(&self.host, cost.requests);
+        limiter.end_look(&self.namespace, &self.host, cost.requests);
         if cost.pause_us > 0 {
             limiter.request_pause(&self.host, self.assignment, cost.pause_us);
         }

@@ -217,7 +217,7 @@ impl<'a> Probers<'a> {
         let limiter = &mut self.roster[lane.prober].limiter;
         let pace = lane.watch.on_run(reason, Address::First, at_us)?;
         limiter.set_time(EPOCH_US + at_us);
-        if !limiter.begin_look(NAMES[lane.site]) {
+        if !limiter.begin_look("default", NAMES[lane.site]) {
             return None;
         }
         lane.watch.begin(reason, at_us);
@@ -241,7 +241,7 @@ impl<'a> Probers<'a> {
         let lane = self.lanes.get_mut(&id)?;
         let limiter = &mut self.roster[lane.prober].limiter;
         limiter.set_time(EPOCH_US + at_us);
-        limiter.end_look(NAMES[lane.site], requests);
+        limiter.end_look("default", NAMES[lane.site], requests);
         let repeats = look.repeats.unwrap_or_default();
         lane.watch.end(repeats);
         if !self.weather.shuts_out(lane.site, self.roster[lane.prober].host) {
