@@ -1,12 +1,15 @@
-//! A fleet of up to three zones with two probers each, which calls the evaluator as the core does.
+//! A fleet of zones with two probers each, which calls the evaluator as the core does.
 //!
 //! In one step, any prober can take any other state. That covers all that runs, restarts and moves
 //! can do, and some sequences that they cannot.
 
 use std::collections::HashSet;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use probity_evaluator::Verdict::{self, Down, Unknown, Up};
 use probity_evaluator::{Fleet, Release, Unit, Vote, Zone};
+
+const WALK_STEPS: u32 = 200;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub(crate) enum Prober {
@@ -147,5 +150,28 @@ impl Model {
             }
         }
         Ok(reached.len())
+    }
+
+    /// Like `explore`, but follows one random sequence of changes, so the fleet can be large.
+    pub(crate) fn walk<E>(
+        &self,
+        zones: usize,
+        seed: u64,
+        visit: impl Fn(&State) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let mut state = State { zones: vec![ModelZone::default(); zones], verdict: Unknown };
+        // Each seed prefers one state of a prober, so that some fleets are mostly up, or absent.
+        let usual = ALL[seed as usize % ALL.len()];
+        for step in 0..WALK_STEPS {
+            let draw = |what: &str, count: usize| {
+                let hasher = BuildHasherDefault::<DefaultHasher>::default();
+                hasher.hash_one((seed, step, what)) as usize % count
+            };
+            let prober = ALL.get(draw("state", 3 * ALL.len())).copied().unwrap_or(usual);
+            state.zones[draw("zone", zones)].probers[draw("prober", 2)] = prober;
+            visit(&state)?;
+            state = self.evaluate(state);
+        }
+        Ok(())
     }
 }

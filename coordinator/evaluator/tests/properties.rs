@@ -1,4 +1,4 @@
-//! The properties that hold in every reachable state of a small fleet.
+//! The properties that hold in every reachable state of a small fleet, and in random larger ones.
 
 use probity_evaluator::Verdict::{Down, Unknown, Up};
 use probity_evaluator::{Fleet, Release, Unit, Vote};
@@ -42,7 +42,7 @@ fn absent_zone_is_like_no_zone(model: &Model, before: &State, after: &State) -> 
     model.evaluate(without).verdict == after.verdict
 }
 
-/// The core sorts zones by name, so a new name is a new order. This tries all 48 orders.
+/// The core sorts zones by name, so a new name is a new order. Three zones have 48 orders.
 fn order_does_not_matter(model: &Model, before: &State, after: &State) -> bool {
     let reordered = |state: &State, order: usize| {
         let mut zones = state.zones.clone();
@@ -89,26 +89,52 @@ fn explanation_predicts_the_verdict(model: &Model, _: &State, after: &State) -> 
     (explanation.failing >= explanation.needed) == (after.verdict == Down)
 }
 
-/// Returns the number of states, or a counterexample.
+/// The name of a property, and the states before and after the evaluation that breaks it.
+type Counterexample<'a> = (&'a str, State, State);
+
+fn check_state<'a>(
+    model: &Model,
+    before: &State,
+    properties: &[(&'a str, Property)],
+) -> Result<(), Counterexample<'a>> {
+    let after = model.evaluate(before.clone());
+    match properties.iter().find(|(_, holds)| !holds(model, before, &after)) {
+        Some((name, _)) => Err((*name, before.clone(), after)),
+        None => Ok(()),
+    }
+}
+
+/// Returns the number of states.
 fn check<'a>(
     model: &Model,
     zones: usize,
     properties: &[(&'a str, Property)],
-) -> Result<usize, (&'a str, State, State)> {
-    model.explore(zones, |before| {
-        let after = model.evaluate(before.clone());
-        match properties.iter().find(|(_, holds)| !holds(model, before, &after)) {
-            Some((name, _)) => Err((*name, before.clone(), after)),
-            None => Ok(()),
+) -> Result<usize, Counterexample<'a>> {
+    model.explore(zones, |before| check_state(model, before, properties))
+}
+
+fn settings() -> impl Iterator<Item = Setting> {
+    [Setting::Default, Setting::AcceptsOneZone].into_iter().chain([1, 2, 3].map(Setting::Quorum))
+}
+
+#[test]
+fn properties_hold_in_random_larger_fleets() {
+    for setting in settings() {
+        let model = Model { setting, bug: |_| {} };
+        for seed in 0..30 {
+            let zones = [4, 5, 6, 9, 16][seed as usize % 5];
+
+            let result = model.walk(zones, seed, |state| check_state(&model, state, &PROPERTIES));
+
+            assert_eq!(result, Ok(()), "{setting:?}, seed {seed}");
         }
-    })
+    }
 }
 
 #[test]
 fn properties_hold_in_every_reachable_state() {
-    let quorums = [1, 2, 3].map(Setting::Quorum);
     let mut states = 0;
-    for setting in [Setting::Default, Setting::AcceptsOneZone].into_iter().chain(quorums) {
+    for setting in settings() {
         for zones in 1..=3 {
             match check(&Model { setting, bug: |_| {} }, zones, &PROPERTIES) {
                 Ok(reached) => states += reached,
