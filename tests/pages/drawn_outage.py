@@ -9,6 +9,8 @@ from one_host import document
 
 INTERVAL_S = 2
 FAILED_RUNS = 5
+# The browser rounds the edges of shapes.
+PIXEL_S = 0.5
 # The times of the left and the right edge of some shapes, as the browser has laid them out.
 EDGES = """
 const axis = document.querySelector("#chart .axis");
@@ -22,12 +24,10 @@ return edges.length ? [Math.min(...edges), Math.max(...edges)] : [0, 0];
 
 
 class Target(http.server.BaseHTTPRequestHandler):
-    """Records when it first returns 503, and when it first returns 200 again."""
+    """Returns the status that the test has set."""
 
     def do_GET(self):
         status = self.server.status
-        if status != self.server.changes[-1][0]:
-            self.server.changes.append((status, time.time()))
         self.send_response(status)
         self.send_header("Content-Type", "text/plain")
         self.end_headers()
@@ -43,13 +43,12 @@ def compare(test, when, truth):
         for edge, found, true in zip(("start", "end"), drawn, truth, strict=True):
             error = found - true
             message = f"{when}, the {edge} of {shapes} is off by {error:.1f} s"
-            test.expect(message, abs(error) <= INTERVAL_S)
+            test.expect(message, abs(error) <= INTERVAL_S + PIXEL_S)
 
 
 def test_drawn_outage(test, cluster):
     target = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Target)
     target.status = 200
-    target.changes = [(200, 0)]
     threading.Thread(target=target.serve_forever, daemon=True).start()
     url = f"http://127.0.0.1:{target.server_port}/"
     spec = {"interval": f"{INTERVAL_S}s", "timeout": "1900ms", "placement": {"count": 1}}
@@ -63,12 +62,13 @@ def test_drawn_outage(test, cluster):
         return cluster.json("get", "probe", "drawn")["status"]["runs"][outcome]
 
     target.status = 503
+    truth = [time.time()]
     browser.wait_for_text("#chart", "Down since")
     browser.wait_for_text("#failure", "database pool exhausted")
     wait_for("more failed runs", lambda: count("bad") >= FAILED_RUNS)
     target.status = 200
+    truth.append(time.time())
     browser.wait_for_text("#chart", "Down for")
-    truth = [at for _, at in target.changes[1:]]
     compare(test, "with the series", truth)
 
     # A new target restarts the series, so the chart has only the history for the outage.
