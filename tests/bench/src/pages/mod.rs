@@ -45,7 +45,7 @@ pub(crate) async fn run(probity: &Path, probes: usize, viewers: usize) -> Result
     }
     let together = try_join_all((0..viewers).map(|_| load(&system, "/"))).await?;
     rows.push(load_row(&format!("/, {viewers} viewers at once"), &together));
-    rows.push(cells(["target for /", "100", "", "15"]));
+    rows.push(cells(["target for /", "100", "", "30"]));
     print_table(&rows);
 
     println!();
