@@ -40,12 +40,12 @@ pub(crate) fn failure(kind: &str, run: &Run) -> (&'static str, String) {
         Some(RunStep::Grpc) => ("gRPC", detail),
         Some(RunStep::WebSocket) => ("WebSocket", detail),
         Some(RunStep::Request) => ("request", detail),
-        Some(RunStep::Response) => ("answer", detail),
+        Some(RunStep::Response) => ("response", detail),
         Some(RunStep::Body) => ("body", detail),
         // A connection can break in any step. Blame the step after the last complete one.
         Some(RunStep::Connection) if !has("request") && !has("first_byte") => ("TCP", label),
         Some(RunStep::Connection) | None if kind.starts_with("http") => ("HTTP", label),
-        Some(RunStep::Connection) | None => ("answer", label),
+        Some(RunStep::Connection) | None => ("response", label),
     };
     match run.http_status {
         Some(status) => (step, status.to_string()),
