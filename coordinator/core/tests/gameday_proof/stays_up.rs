@@ -56,10 +56,12 @@ fn max_errors_permits_errors_only_during_the_fault() {
 
 #[test]
 fn max_errors_counts_errors_that_outlast_the_fault() {
-    for (length_s, result) in [(4, Passed), (25, Failed)] {
+    for (failing_zones, length_s, result) in
+        [(None, 4, Passed), (None, 25, Failed), (Some(1), 10, Passed), (Some(1), 60, Failed)]
+    {
         let from_us = FAULT_US - 2 * S;
         let outage = from_us..from_us + length_s * S;
-        let truth = Truth { outage, hangs: false, ..Truth::new(0, 0..1) };
+        let truth = Truth { outage, failing_zones, hangs: false, ..Truth::new(0, 0..1) };
 
         let day = Lab::new(&truth).run(max_errors(10));
 

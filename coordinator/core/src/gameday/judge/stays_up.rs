@@ -83,7 +83,11 @@ fn by_runs(case: &Case<'_>, mut line: Line, errors_max_ppm: Option<u32>) -> Line
     if let Some(doubt) = worst {
         return line.unknown(doubt.describe(probe));
     }
-    let is_watched = time.is_over() && case.is_reported(clock.undone.at_us + AFTERMATH_US);
+    // The errors of a single zone are not an outage of the check, but they count for `maxErrors`.
+    let continues = |one: &Interruption| one.has_errors() && one.time.end >= time.watched_until_us;
+    let is_watched = time.is_over()
+        && !time.interruptions.iter().any(continues)
+        && case.is_reported(clock.undone.at_us + AFTERMATH_US);
     line.judged(true, "up", steady::sample(case)).open_if(case.is_current() && !is_watched)
 }
 
