@@ -43,6 +43,12 @@ impl DownTime {
         self.outages.iter().all(|outage| outage.end != i64::MAX)
     }
 
+    /// The errors that last until the latest run, even in too few zones for an outage.
+    pub(super) fn ongoing_errors(&self) -> Option<&Interruption> {
+        let mut errors = self.interruptions.iter().filter(|one| one.has_errors());
+        errors.find(|one| one.time.end >= self.watched_until_us)
+    }
+
     /// The worst target stands for the probe.
     pub(super) fn add_target(&mut self, other: DownTime) {
         self.least_us = self.least_us.max(other.least_us);

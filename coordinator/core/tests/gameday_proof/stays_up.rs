@@ -70,6 +70,16 @@ fn max_errors_counts_errors_that_outlast_the_fault() {
 }
 
 #[test]
+fn zone_that_does_not_recover_is_inconclusive_within_max_errors() {
+    let (outage, failing_zones) = (FAULT_US - 2 * S..3_600 * S, Some(1));
+    let truth = Truth { outage, failing_zones, hangs: false, ..Truth::new(0, 0..1) };
+
+    let day = Lab::new(&truth).run(max_errors(40));
+
+    assert_eq!(day.result(), Inconclusive, "{:?}", day.measured);
+}
+
+#[test]
 fn pause_for_retry_after_is_inconclusive_and_named() {
     let outage = 15 * S..16 * S;
     let truth = Truth { outage, hangs: false, pause_us: 120 * S as u64, ..Truth::new(0, 0..1) };

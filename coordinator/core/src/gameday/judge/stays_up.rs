@@ -42,13 +42,20 @@ fn limit_lasting_errors(case: &Case<'_>, line: Line, max_ppm: u32) -> Line {
     if !line.measured.ok || !case.state.follows(Rule::OneMeasurement) {
         return line;
     }
-    let time = down_time::of_step(case.state, case.day, case.subject, &case.clock);
-    let rate_ppm = time.map_or(0, |time| time.lasting_errors_ppm);
-    if rate_ppm <= max_ppm.into() {
+    let Some(time) = down_time::of_step(case.state, case.day, case.subject, &case.clock) else {
         return line;
+    };
+    if time.lasting_errors_ppm > max_ppm.into() {
+        let rate = steady::errors_text(time.lasting_errors_ppm.next_multiple_of(100));
+        let note = format!("{}; the errors continued after the fault", counts(case));
+        return line.judged(false, &rate, note);
     }
-    let note = format!("{}; the errors continued after the fault", counts(case));
-    line.judged(false, &steady::errors_text(rate_ppm.next_multiple_of(100)), note)
+    match time.ongoing_errors() {
+        Some(errors) if case.is_current() => {
+            line.unknown(format!("{}, and did not recover", errors.describe(case.subject)))
+        }
+        Some(_) | None => line,
+    }
 }
 
 fn by_runs(case: &Case<'_>, mut line: Line, errors_max_ppm: Option<u32>) -> Line {
@@ -83,10 +90,8 @@ fn by_runs(case: &Case<'_>, mut line: Line, errors_max_ppm: Option<u32>) -> Line
     if let Some(doubt) = worst {
         return line.unknown(doubt.describe(probe));
     }
-    // The errors of a single zone are not an outage of the check, but they count for `maxErrors`.
-    let continues = |one: &Interruption| one.has_errors() && one.time.end >= time.watched_until_us;
     let is_watched = time.is_over()
-        && !time.interruptions.iter().any(continues)
+        && time.ongoing_errors().is_none()
         && case.is_reported(clock.undone.at_us + AFTERMATH_US);
     line.judged(true, "up", steady::sample(case)).open_if(case.is_current() && !is_watched)
 }
