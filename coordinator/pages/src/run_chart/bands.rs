@@ -3,7 +3,7 @@
 
 use std::ops::Range;
 
-use probity_api::FailingPeriod;
+use probity_api::{FailingPeriod, History};
 
 use super::source::Source;
 use crate::charts::seconds;
@@ -35,10 +35,19 @@ impl Band<'_> {
 
     /// Whether a time lies in this outage, and outside its gaps.
     pub(super) fn has_results_at(&self, source: &Source<'_>, at: f64) -> bool {
-        let own = source.history.outages.iter().filter(|outage| outage.target == self.target);
-        let mut gaps = own.flat_map(|outage| &outage.gaps);
         (self.from..self.to).contains(&at)
-            && !gaps.any(|gap| (seconds(gap.start)..seconds(gap.end)).contains(&at))
+            && !self.gaps(source.history).any(|gap| gap.contains(&at))
+    }
+
+    /// The time without results, which is not downtime.
+    pub(super) fn gaps_seconds(&self, history: &History) -> f64 {
+        let inside = |gap: Range<f64>| (gap.end.min(self.to) - gap.start.max(self.from)).max(0.0);
+        self.gaps(history).map(inside).sum()
+    }
+
+    fn gaps(&self, history: &History) -> impl Iterator<Item = Range<f64>> {
+        let own = history.outages.iter().filter(|outage| outage.target == self.target);
+        own.flat_map(|outage| &outage.gaps).map(|gap| seconds(gap.start)..seconds(gap.end))
     }
 }
 

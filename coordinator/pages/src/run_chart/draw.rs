@@ -77,7 +77,9 @@ fn label(axis: &Axis, history: &History, band: &Band<'_>, now: Now<'_>) -> Label
     let text = if band.from == first || band.to == last {
         word.to_owned()
     } else if band.to.is_finite() {
-        format!("{word} for {}", duration(band.to - band.from))
+        let gaps_s = band.gaps_seconds(history);
+        let bound = if gaps_s > 0.0 { "at least " } else { "" };
+        format!("{word} for {bound}{}", duration(band.to - band.from - gaps_s))
     } else if now.local(start).date() == now.local(now.at).date() {
         format!("{word} since {}", clock(start, now))
     } else {

@@ -154,6 +154,7 @@ fn full_outage_across_a_restart_is_one_red_band() {
         let page = probe(&site(), &shown).replace('\u{a0}', " ");
 
         assert_covers(&drawn(&shown, "band outage"), 60.0, 360.0);
-        assert!(page.contains("Down for 5 min") && !page.contains("Degraded for"), "{page}");
+        assert!(page.contains("Down for at least 3 min"), "{page}");
+        assert!(!page.contains("Degraded for"), "{page}");
     }
 }
