@@ -258,6 +258,7 @@ async fn repair(api: &mut Api, format: Format) -> Outcome {
         "warning: tokens and certificates that were revoked after the copy are valid again: \
          repeat `probity ca revoke` for them"
     );
+    warn_of_revived_silences();
     if !reply.receivers_to_check.is_empty() {
         let receivers = reply.receivers_to_check.join(", ");
         print_err!("warning: alerts of the lost time get no resolve: close them at {receivers}");
@@ -364,6 +365,7 @@ pub(crate) fn restore_with_warning(
         "warning: tokens and certificates that were revoked after this backup may be valid again: \
          repeat `probity ca revoke` for them"
     );
+    warn_of_revived_silences();
     if restored.header.without_leader {
         print_err!("note: the new cluster resolves the page ProbityNoQuorum when it starts");
     }
@@ -405,6 +407,13 @@ fn restore(path: &Path, config_path: &Path, config: &CoordinatorConfig, format: 
          this"
     );
     Ok(ExitCode::SUCCESS)
+}
+
+fn warn_of_revived_silences() {
+    print_err!(
+        "warning: silences, maintenance windows and pauses that you ended later are active \
+         again: check `probity status` and `probity get probes`"
+    );
 }
 
 async fn status(api: &mut Api, format: Format) -> Outcome {
