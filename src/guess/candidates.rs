@@ -16,6 +16,11 @@ pub(super) fn of(root: &Command, words: &[String]) -> Vec<Words> {
         return vec![line("probe", &words)];
     }
     let first = correct(root, first);
+    if first == "backup" {
+        // Its only action needs no verb.
+        let is_create = rest.first().is_some_and(|verb| verbs(verb).contains(&"create"));
+        return if is_create { vec![line("backup", &rest[1..])] } else { Vec::new() };
+    }
     let mut all = Vec::new();
     if let Some((second, rest)) = rest.split_first() {
         let second = correct(root, second);

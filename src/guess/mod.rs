@@ -100,7 +100,7 @@ pub(crate) fn is_doubtful(command: &Command, args: &[String]) -> bool {
 fn is_misread(words: &[String]) -> bool {
     let [command, value, ..] = words else { return false };
     match command.as_str() {
-        "probe" | "drill" | "zones" | "silence" => vocabulary::is_verb(value),
+        "probe" | "drill" | "zones" | "silence" | "backup" => vocabulary::is_verb(value),
         "add" => vocabulary::is_noun(value),
         _ => false,
     }

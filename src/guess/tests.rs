@@ -42,6 +42,7 @@ const GUESSES: &[(&str, &str)] = &[
     ("notify test chat", "receiver test chat"),
     ("create token anna", "token create anna"),
     ("config use-context prod", "context use prod"),
+    ("backup create a.tar", "backup a.tar"),
     ("budget web", "slo budget web"),
     ("slo budget slo web", "slo budget web"),
     ("serve --notify https://chat.test/secret", "up --notify URL"),
