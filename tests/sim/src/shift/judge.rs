@@ -68,6 +68,14 @@ fn untold(script: &Script, log: &Log, failure: &Failure) -> Option<&'static str>
         if probe == "cart" && log.has(Act::Delete, family, 0, second) {
             return None;
         }
+        // The user's own silence has suppressed the page, and the user has then acknowledged the
+        // incident in Probity, which showed the failure.
+        let shown_s = failure.from_s + TOGETHER_S;
+        if log.has(Act::Silence, family, failure.from_s, shown_s.min(second))
+            && log.has(Act::AcknowledgeIncident, family, shown_s, second)
+        {
+            return None;
+        }
         // A user has acknowledged a page that names this target, while it was failing.
         let is_acknowledged = |page: &Page| {
             page.acknowledged_s.is_some_and(|at_s| (failure.from_s..=second).contains(&at_s))

@@ -22,7 +22,10 @@ pub(super) struct Page {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Act {
+    /// One page is acknowledged at the pager.
     Acknowledge,
+    /// The incident is acknowledged in Probity, which lists all its alerts.
+    AcknowledgeIncident,
     Silence,
     Edit,
     /// The probe `cart` is deleted.

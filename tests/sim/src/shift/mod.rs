@@ -218,7 +218,7 @@ impl Shift {
         let (act, is_done) = match self.rng.below(10) {
             0..3 => {
                 let op = Acknowledge { namespace, incident, ..Acknowledge::default() };
-                (Act::Acknowledge, self.apply(Op::Acknowledge(op)))
+                (Act::AcknowledgeIncident, self.apply(Op::Acknowledge(op)))
             }
             3..6 => {
                 self.log.pages.entry(key).or_default().acknowledged_s = Some(self.second);
@@ -249,12 +249,14 @@ impl Shift {
         };
         if is_done {
             self.counts.add(match act {
-                Act::Acknowledge => "shift: acknowledged",
+                Act::Acknowledge | Act::AcknowledgeIncident => "shift: acknowledged",
                 Act::Silence => "shift: silenced",
                 Act::Edit => "shift: a probe was edited",
                 Act::Delete => "shift: a probe was deleted",
             });
-            if act == Act::Acknowledge && self.is_about_to_relapse(&family) {
+            if matches!(act, Act::Acknowledge | Act::AcknowledgeIncident)
+                && self.is_about_to_relapse(&family)
+            {
                 self.counts.add("rare: a relapse just after the acknowledgement of a recovery");
             }
             self.log.acts.push((self.second, act, family));
