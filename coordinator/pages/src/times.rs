@@ -58,6 +58,10 @@ impl Now<'_> {
         Time { at, text: self.local(at).strftime(pattern).to_string() }
     }
 
+    fn is_today(self, at: Timestamp) -> bool {
+        self.local(at).date() == self.local(self.at).date()
+    }
+
     /// Whether `at` is more than two days before or after now. A page shows such a time as a date,
     /// instead of a text like `8 min ago`.
     fn is_far(self, at: Timestamp) -> bool {
@@ -100,6 +104,11 @@ pub(crate) fn clock(at: Timestamp, now: Now<'_>) -> Time {
     now.format(at, "%T")
 }
 
+/// The time of day with seconds, and the date if it is not today.
+pub(crate) fn dated_clock(at: Timestamp, now: Now<'_>) -> Time {
+    now.format(at, if now.is_today(at) { "%T" } else { "%-d\u{a0}%b, %T" })
+}
+
 /// The day: `16 Dec`.
 pub(crate) fn date(at: Timestamp, now: Now<'_>) -> Time {
     now.format(at, "%-d\u{a0}%b")
@@ -107,8 +116,12 @@ pub(crate) fn date(at: Timestamp, now: Now<'_>) -> Time {
 
 /// The time of day, and the date if it is not today.
 pub(crate) fn moment(at: Timestamp, now: Now<'_>) -> Time {
-    let is_today = now.local(at).date() == now.local(now.at).date();
-    now.format(at, if is_today { "%R" } else { "%-d\u{a0}%b, %R" })
+    now.format(at, if now.is_today(at) { "%R" } else { "%-d\u{a0}%b, %R" })
+}
+
+/// A [`moment`], followed by its relative time unless that would repeat the date.
+pub(crate) fn moment_with_age(at: Timestamp, now: Now<'_>) -> Markup {
+    html! { (moment(at, now)) @if !now.is_far(at) { " " small { (ago(at, now)) } } }
 }
 
 #[cfg(test)]
@@ -126,6 +139,22 @@ mod tests {
         let today = html! { (moment(at("2026-12-23T15:04:05Z"), now)) }.into_string();
         assert_eq!(today, "<time title=\"2026-12-23 15:04:05 UTC\">00:04</time>");
         assert_eq!(moment(at("2026-12-23T14:59:00Z"), now).to_string(), "23\u{a0}Dec, 23:59");
+    }
+
+    #[test]
+    fn time_of_another_day_has_its_date_once() {
+        let now = Now { at: at("2026-12-23T12:00:00Z"), zone: &Zone::default() };
+        for (time, with_seconds, dates, has_age) in [
+            ("2026-12-23T09:20:13Z", "09:20:13", 0, true),
+            ("2026-12-22T23:59:59Z", "22\u{a0}Dec, 23:59:59", 1, true),
+            ("2026-12-08T09:20:13Z", "8\u{a0}Dec, 09:20:13", 1, false),
+        ] {
+            let with_age = moment_with_age(at(time), now).into_string();
+
+            assert_eq!(dated_clock(at(time), now).to_string(), with_seconds);
+            assert_eq!(with_age.matches("Dec").count(), dates, "{with_age}");
+            assert_eq!(with_age.contains("ago"), has_age, "{with_age}");
+        }
     }
 
     #[test]

@@ -9,7 +9,7 @@ use probity_proto::text::printable;
 use crate::marks::with_commands;
 use crate::runs::trace_link;
 use crate::shell::Site;
-use crate::times::{ago, moment};
+use crate::times::moment_with_age;
 use crate::words::text;
 
 /// The rows of an explanation, divided into the two sections.
@@ -54,7 +54,7 @@ impl Steps {
                 (entries(&self.failure))
                 @if let Some(run) = run {
                     div {
-                        dt { "Time" } dd { (moment(run.at, now)) " " small { (ago(run.at, now)) } }
+                        dt { "Time" } dd { (moment_with_age(run.at, now)) }
                     }
                     @if let Some(id) = &run.trace_id {
                         div { dt { "Trace" } dd { (trace_link(id, trace_url)) } }

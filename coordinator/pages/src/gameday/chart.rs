@@ -15,7 +15,7 @@ use probity_proto::reason::Class;
 
 use crate::charts::{Axis, Plot, lane, pc, readout, seconds};
 use crate::gameday_words::beginning;
-use crate::times::{Now, clock};
+use crate::times::{Now, dated_clock};
 use crate::words::{count, duration, text, thousands};
 
 /// Limits the height of the chart in two ways:
@@ -62,7 +62,7 @@ pub(super) fn chart(day: &GameDay, now: Now<'_>) -> Markup {
     };
     html! {
         section {
-            h2 { "Events" small { "0 is " (clock(zero, now)) } }
+            h2 { "Events" small { "0 is " (dated_clock(zero, now)) } }
             (axis.draw(now, "day", &lanes))
         }
     }

@@ -8,7 +8,7 @@ use crate::attention::{Handling, incident_subject, outage};
 use crate::outages::{aftermath, length};
 use crate::runs::{failure, newest_bad};
 use crate::shell::{Head, Section};
-use crate::times::{Now, clock, moment};
+use crate::times::{Now, dated_clock, moment};
 use crate::words::{between, capitalized, names, text};
 
 pub(super) fn head(view: &Incident, handling: &Handling<'_>, now: Now<'_>) -> Head {
@@ -44,7 +44,7 @@ pub(super) fn head(view: &Incident, handling: &Handling<'_>, now: Now<'_>) -> He
             @let (step, what) = failure(&probe.status.kind, run);
             @let began = probe.status.outage.as_ref().map_or(view.began(), |o| o.started_at);
             // The error can have changed since the outage began.
-            (step) " " (what) " now; failing since " (clock(began, now))
+            (step) " " (what) " now; failing since " (dated_clock(began, now))
             @if let Some(change) = view.around.change_before(began) {
                 ", " (between(change.from, began)) " after a change"
             }

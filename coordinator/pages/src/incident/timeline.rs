@@ -6,7 +6,7 @@ use probity_api::{IncidentEvent, IncidentEventKind};
 
 use super::view::Incident;
 use crate::shell::Site;
-use crate::times::clock;
+use crate::times::dated_clock;
 use crate::words::{capitalized, text};
 
 /// The timeline includes the changes of this many seconds before the incident.
@@ -39,7 +39,9 @@ pub(super) fn timeline(site: &Site, view: &Incident, form: &Markup) -> Markup {
         section.o5 {
             h2 { "Timeline" }
             (form)
-            ol.log.tl { @for (at, what) in &all { li { (clock(*at, now)) span { (what) } } } }
+            ol.log.tl {
+                @for (at, what) in &all { li { (dated_clock(*at, now)) span { (what) } } }
+            }
         }
     }
 }

@@ -5,7 +5,7 @@ use maud::{Markup, html};
 use probity_api::Probe;
 
 use crate::marks::ticks;
-use crate::times::{Now, ago, moment};
+use crate::times::{Now, moment, moment_with_age};
 use crate::words::text;
 
 /// Says when the job last reported.
@@ -44,7 +44,7 @@ pub(crate) fn reports(probe: &Probe, now: Now<'_>) -> Markup {
         dl.facts {
             @for (name, at) in times {
                 @if let Some(at) = at {
-                    div { dt { (name) } dd { (moment(at, now)) " " small { (ago(at, now)) } } }
+                    div { dt { (name) } dd { (moment_with_age(at, now)) } }
                 }
             }
         }
