@@ -31,7 +31,7 @@ pub(crate) struct Delivery {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Event {
     Firing,
-    /// The alert still fires, and is not acknowledged.
+    /// The alert still fires: it is not acknowledged, or the cluster was restored from a backup.
     Reminder,
     /// A person is handling the alert.
     Acknowledged,

@@ -13,7 +13,7 @@ use probity_proto::text::{printable, shorten};
 use probity_proto::v1::{Ending, EpisodeRecord, OutboxRecord};
 
 use super::delivery::{Delivery, Event, hash};
-use super::texts::{STILL_FIRING, Texts, join_lines, late_note, route_notes};
+use super::texts::{Texts, join_lines, late_note, reminder_prefix, route_notes};
 use super::titles::{self, Subject};
 
 /// How many parts get a line of their own. These limits keep a digest within 4,000 characters.
@@ -174,7 +174,7 @@ impl Notification {
             Event::Resolved if self.lead().episode.ending() == Ending::Deleted => "DELETED",
             Event::Resolved if self.lead().episode.ending() == Ending::ZoneRemoved => "ENDED",
             Event::Resolved => "RESOLVED",
-            Event::Reminder => STILL_FIRING,
+            Event::Reminder => reminder_prefix(self.lead()),
             Event::Firing | Event::Acknowledged | Event::Unacknowledged => {
                 words::firing_word(&self.lead().episode).unwrap_or_default()
             }

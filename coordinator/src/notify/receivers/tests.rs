@@ -348,6 +348,23 @@ fn labels_of_a_probe_get_names_that_all_alertmanagers_accept() {
 }
 
 #[test]
+fn reminder_says_whether_its_alert_is_acknowledged() {
+    for (acknowledgement, heading, asks) in [
+        (None, "STILL FIRING, not acknowledged: db is down", true),
+        (Some(Acknowledgement::default()), "STILL FIRING, acknowledged: db is down", false),
+    ] {
+        let mut alert = delivery(slack(), &[("summary", "db is down")]);
+        alert.row.notice = Notice::Reminder.into();
+        alert.episode.acknowledgement = acknowledgement;
+
+        let message = json_of(&alert).to_string();
+
+        assert!(message.contains(heading), "{message}");
+        assert_eq!(message.contains("acknowledge to stop reminders"), asks, "{message}");
+    }
+}
+
+#[test]
 fn alerts_of_one_incident_keep_the_details_of_the_cause() {
     let message = |incidents: [u64; 2]| {
         let [first, second] =

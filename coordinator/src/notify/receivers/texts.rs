@@ -23,8 +23,6 @@ const LATE_US: i64 = 300 * 1_000_000;
 const OWN_TEXT_CHARS_MAX: usize = 300;
 /// Each receiver shows this much of a title, so the text need not repeat it.
 const TITLE_CHARS_SHOWN: usize = 100;
-/// The words in front of the title of a reminder.
-pub(super) const STILL_FIRING: &str = "STILL FIRING, not acknowledged";
 
 /// The texts of a notification, before they are cut to the limits of the receiver.
 #[derive(Debug)]
@@ -65,7 +63,7 @@ impl Texts {
         annotations.extend(words.annotations.iter().map(|(k, v)| (k.clone(), printable_lines(v))));
         let title = printable_lines(&words.summary);
         let heading = match delivery.event() {
-            Event::Reminder => format!("{STILL_FIRING}: {title}"),
+            Event::Reminder => format!("{}: {title}", reminder_prefix(delivery)),
             Event::Firing | Event::Acknowledged | Event::Unacknowledged | Event::Resolved => {
                 printable_lines(&words.heading)
             }
@@ -202,6 +200,15 @@ fn observations(delivery: &Delivery) -> BTreeMap<String, String> {
     found.iter().map(|(name, text)| ((*name).to_owned(), printable(text).into_owned())).collect()
 }
 
+/// The words in front of the title of a reminder. A restore also repeats acknowledged alerts.
+pub(super) fn reminder_prefix(delivery: &Delivery) -> &'static str {
+    if delivery.episode.acknowledgement.is_some() {
+        "STILL FIRING, acknowledged"
+    } else {
+        "STILL FIRING, not acknowledged"
+    }
+}
+
 /// Returns notes that say why a route sends this notification: it escalates, or it reminds.
 pub(super) fn route_notes(delivery: &Delivery) -> Vec<String> {
     let row = &delivery.row;
@@ -209,10 +216,14 @@ pub(super) fn route_notes(delivery: &Delivery) -> Vec<String> {
         Event::Firing if row.escalated_after_us != 0 => {
             vec![format!("Escalated: not acknowledged within {}", duration(row.escalated_after_us))]
         }
-        Event::Reminder => {
+        Event::Reminder if delivery.episode.acknowledgement.is_none() => {
             vec![format!("Reminder {}: acknowledge to stop reminders", row.reminders)]
         }
-        Event::Firing | Event::Acknowledged | Event::Unacknowledged | Event::Resolved => Vec::new(),
+        Event::Firing
+        | Event::Reminder
+        | Event::Acknowledged
+        | Event::Unacknowledged
+        | Event::Resolved => Vec::new(),
     }
 }
 
