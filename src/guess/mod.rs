@@ -14,6 +14,7 @@ use clap::{CommandFactory, Parser};
 use probity_proto::text::shell_word;
 use probity_proto::units::parse_duration;
 
+pub(crate) use self::vocabulary::is_verb;
 use crate::args::{Cli, Command, HistoryArgs, NameArgs, PauseArgs, SilenceArgs};
 use crate::client::kind::Kind;
 
@@ -100,7 +101,7 @@ pub(crate) fn is_doubtful(command: &Command, args: &[String]) -> bool {
 fn is_misread(words: &[String]) -> bool {
     let [command, value, ..] = words else { return false };
     match command.as_str() {
-        "probe" | "drill" | "zones" | "silence" | "backup" => vocabulary::is_verb(value),
+        "probe" | "drill" | "zones" | "silence" | "backup" => is_verb(value),
         "add" => vocabulary::is_noun(value),
         _ => false,
     }

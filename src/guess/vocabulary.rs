@@ -100,7 +100,7 @@ pub(super) fn noun_like(word: &str) -> Option<&'static str> {
     kind.or_else(|| translate(NOUNS, word.trim_end_matches('s')).pop())
 }
 
-pub(super) fn is_verb(word: &str) -> bool {
+pub(crate) fn is_verb(word: &str) -> bool {
     !verbs_like(word).is_empty()
 }
 

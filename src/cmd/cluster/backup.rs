@@ -18,9 +18,14 @@ use crate::client::local_up::LocalBackup;
 use crate::client::renewal;
 use crate::client::settings::Settings;
 use crate::render::output::{print_err, print_result};
-use crate::{Fail, Outcome, exit};
+use crate::{Fail, Outcome, exit, guess};
 
 pub(crate) async fn run(args: BackupArgs, global: &Global) -> Outcome {
+    if let Some(word) = args.file.to_str().filter(|word| guess::is_verb(word)) {
+        return Err(Fail::misuse(format!(
+            "`backup` has no subcommand {word}: to write a backup with that name, use ./{word}"
+        )));
+    }
     let mut settings = Settings::resolve(global)?;
     let mut contents = find_server(&args, global, &mut settings)?;
     if !args.encrypt_to.is_empty() {

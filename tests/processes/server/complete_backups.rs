@@ -131,6 +131,7 @@ fn rejected_backup_or_restore_leaves_no_files() {
         ("backup b.age --encrypt-to PUBLIC --data-dir resources", 1, "cannot find a running"),
         ("backup b.age --encrypt-to AGE-SECRET-KEY-1X", 2, "is not a public key"),
         ("backup b.age --data-dir data", 2, "add --encrypt-to"),
+        ("backup list --data-dir data", 2, "use ./list"),
         ("restore all.age", 2, "add --identity"),
         ("restore all.age -i AGE-SECRET-KEY-1X", 2, "name of a file"),
         ("restore all.age -i other.txt", 1, "no key in other.txt"),
@@ -155,6 +156,8 @@ fn backup_without_a_key_warns_and_can_be_restored() {
         let said = run(&up, line, 0);
 
         assert!(said.err.contains("has no keys, secrets or settings"), "{said:?}");
+        let warns = said.err.contains("pauses that you ended later are active again");
+        assert_eq!(warns, line.starts_with("restore"), "{said:?}");
     }
     assert!(up.path("new/probity-data/coordinator/coordinator.redb").exists());
 }
