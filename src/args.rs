@@ -326,7 +326,7 @@ pub(crate) struct AnnotateArgs {
     /// Command that undoes the change; alerts show it
     #[arg(long, value_name = "COMMAND")]
     pub(crate) rollback: Option<String>,
-    /// Person who made the change [default: you]
+    /// User who made the change [default: you]
     #[arg(long, value_name = "NAME")]
     pub(crate) author: Option<String>,
 }

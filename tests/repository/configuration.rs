@@ -25,7 +25,8 @@ probity runner --config runner.yaml
 probity injector --config injector.yaml
 ```
 
-`probity explain coordinator` shows the same keys, as do `prober`, `runner` and `injector`.
+`probity explain coordinator` shows the same keys in a terminal.
+The command also takes `prober`, `runner` and `injector`.
 An unknown key is an error, which names the line, the column and the known keys.
 
 Write addresses with a port in quotes, for example `\"0.0.0.0:7600\"`.

@@ -21,7 +21,11 @@ Coordinators, probers and fault proxies serve `/metrics` in Prometheus's text fo
 
 /// The servers that export metrics: a heading, a remark, and the metrics.
 const EXPORTERS: [(&str, &str, &[Definition]); 4] = [
-    ("Each coordinator", "Scrape all members, because any of them can lead.", MEMBER_METRICS),
+    (
+        "Each coordinator",
+        "Scrape all coordinators, because any of them can become the leader.",
+        MEMBER_METRICS,
+    ),
     (
         "The leader",
         "Only the leader exports these metrics, so a sum over all members counts each one once.",
@@ -29,7 +33,8 @@ const EXPORTERS: [(&str, &str, &[Definition]); 4] = [
     ),
     (
         "Each prober",
-        "The targets of a probe share its series. The leader has the verdict of each target.",
+        "Run counts and durations are per probe, not per target. The leader exports the verdict \
+         of each target.",
         probity_prober::METRICS,
     ),
     (

@@ -23,9 +23,9 @@ probity_server::metrics! {
     /// The metrics of Toxiproxy's API.
     pub const METRICS;
     RECEIVED: Counter "toxiproxy_proxy_received_bytes_total" [direction, listener, proxy, upstream]
-        "Bytes that a proxy has received from the sender of a direction.";
+        "Bytes that a proxy has received, by direction.";
     SENT: Counter "toxiproxy_proxy_sent_bytes_total" [direction, listener, proxy, upstream]
-        "Bytes that a proxy has sent to the receiver of a direction.";
+        "Bytes that a proxy has sent, by direction.";
 }
 
 /// A request to the API.

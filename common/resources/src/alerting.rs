@@ -28,7 +28,7 @@ fields! {
     struct PolicyFields {
         /// Each rule fires if the burn rate is reached in both of its windows.
         rules: Vec<RuleFields> = list_of(0..=RULES_MAX, "rules", object(as_written)).required(),
-        /// The evidence that an alert needs.
+        /// How many bad runs and failing probers an alert needs before it fires.
         evidence: Option<Evidence> = object(|f: EvidenceFields, _| Evidence {
             bad_runs: f.bad_runs,
             probers: f.probers,
@@ -85,7 +85,8 @@ pub(super) fn check_rule_name(name: &str, here: &Here, errors: &mut ValidationEr
 
 fields! {
     struct EvidenceFields {
-        /// An alert needs this many bad runs; with `placement.zones`, from each failing prober.
+        /// An alert needs this many bad runs. With `placement.zones`, it needs this many from each
+        /// failing prober.
         bad_runs: u32 = int(1..=1_000).or("2"),
         /// The bad runs must come from this many probers, or from all if fewer are assigned.
         probers: u32 = int(1..=1_000).or("2"),
@@ -127,9 +128,9 @@ fields! {
         short: Option<u64> = duration().required(),
         /// How long both windows must be over the limit before the alert fires.
         r#for: u64 = duration_in("0s", "30d").or("0s"),
-        /// Labels of this rule's alerts. They win over those of the policy.
+        /// Labels of this rule's alerts. They override those of the policy.
         labels: BTreeMap<String, String> = text_map(),
-        /// Annotations of this rule's alerts. They win over those of the policy.
+        /// Annotations of this rule's alerts. They override those of the policy.
         annotations: BTreeMap<String, String> = text_map(),
     }
 }

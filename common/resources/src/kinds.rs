@@ -103,7 +103,7 @@ fn spec(kind: ResourceKind) -> (&'static str, Type<Spec>) {
             alert_policy::condition_spec().map(Spec::AlertCondition),
         ),
         ResourceKind::AlertNotificationTarget => (
-            "For whom the alerts of an AlertPolicy are meant, in the format of OpenSLO v1.",
+            "A recipient of the alerts of an AlertPolicy, in the format of OpenSLO v1.",
             alert_policy::target_spec().map(Spec::AlertNotificationTarget),
         ),
         ResourceKind::StatusPage => (
@@ -134,7 +134,7 @@ fields! {
 
 fields! {
     struct MetadataFields {
-        /// The name, of a-z, 0-9 and -.
+        /// The name. It may contain a-z, 0-9 and -.
         name: String = name().required(),
         shared: SharedFields = inline(as_written::<SharedFields>),
         /// Labels, by which commands and maintenance windows select resources.
@@ -147,7 +147,8 @@ fields! {
 fields! {
     struct ProbeMetadataFields {
         usual: MetadataFields = inline(as_written::<MetadataFields>),
-        /// A name for people, in any script. Unlike name, it can change without a loss of history.
+        /// A display name, in any Unicode characters. Unlike name, it can change without losing the
+        /// history.
         _display_name: String = text_like("Acme Shop").then(|text, at, errors| {
             let max = names::DISPLAY_NAME_CHARS_MAX;
             if text.chars().count() > max || text.contains(char::is_control) {
@@ -161,16 +162,17 @@ fields! {
 
 fields! {
     struct OpenSloMetadataFields {
-        /// The name, of a-z, 0-9 and -. Capitals become lower case, and _ and spaces become -.
+        /// The name. It may contain a-z, 0-9 and -. Capitals become lower case, and _ and spaces
+        /// become -.
         name: String = openslo_name().required(),
         shared: SharedFields = inline(as_written::<SharedFields>),
         /// Labels, by which commands and maintenance windows select resources. The items of a list
         /// are joined with commas to one value.
         labels: Texts = labels::labels(),
-        /// Annotations, such as probity/namespace. In an SLO, probity/group-by has the labels whose
-        /// values each get a budget and alerts.
+        /// Annotations, such as probity/namespace. In an SLO, probity/group-by lists labels; each
+        /// of their values gets its own budget and alerts.
         annotations: Texts = text_map(),
-        /// A name for people. It is only stored.
+        /// A display name. It is stored, but has no effect.
         _display_name: () = note(),
     }
 }

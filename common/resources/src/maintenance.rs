@@ -20,11 +20,11 @@ fields! {
         selector: MaintenanceSpec = object(selector).required(),
         /// Either a single window ({start, end}), or recurring ones ({cron, timeZone, duration}).
         schedule: MaintenanceSpec = object(schedule).required(),
-        /// suppress mutes notifications until the window ends, then sends them if the alert
-        /// still fires.
+        /// With suppress, notifications are muted until the window ends, and are then sent if the
+        /// alert still fires.
         notifications: bool = words(&[("suppress", true), ("deliver", false)]).or("suppress"),
-        /// suppress also mutes the alerts of the namespace's probes that depend on a selected
-        /// one, while that one is down.
+        /// With suppress, while a selected probe is down, the alerts of the namespace's probes that
+        /// depend on it are muted too.
         dependents: bool = words(&[("deliver", false), ("suppress", true)]).or("deliver"),
         /// With exclude, bad runs do not spend the error budget, but alert rules still see them.
         budget: bool = words(&[("count", false), ("exclude", true)]).or("count"),
@@ -85,7 +85,7 @@ fields! {
         /// Names of probes and SLOs. '*' selects all of them in the namespace.
         names: Vec<String> = list_of(0..=50, "names", parsed(name_or_all, "web")),
         /// Keys of targets. Only these targets of the probes are selected. The alerts of SLOs are
-        /// not suppressed, so pause the targets too.
+        /// then not suppressed, so also set `probing: pause`.
         targets: Vec<String> = list_of(0..=50, "targets", text_like("store-17")),
     }
     rules [Rule::any_of(&["matchLabels", "names"], "selects nothing").counting(Counts::Filled).hint(

@@ -10,7 +10,8 @@ const PAUSE_MAX_US: u64 = 30_000_000;
 
 fields! {
     struct BudgetFields {
-        /// The most messages in one period. Additional alerts wait, and share digests.
+        /// Maximum number of messages in one period. Additional alerts wait, and are combined into
+        /// digests.
         messages: u32 = int(4..=100_000).required(),
         /// The length of the period.
         per: u64 = duration_in("1s", "1h").required(),

@@ -45,7 +45,8 @@ oddities! {
     TlsOldCipher, "tls-old-cipher", "the cipher is neither AES-GCM nor ChaCha20";
     TlsShortKey, "tls-short-key", "an RSA key or a Diffie-Hellman group has less than 2048 bits";
     TlsWeakSignature, "tls-weak-signature", "a certificate is signed with SHA-1 or MD5";
-    TlsVersion1Certificate, "tls-version-1-certificate", "the server's certificate has version 1";
+    TlsVersion1Certificate, "tls-version-1-certificate",
+        "the server's certificate is X.509 version 1";
     TlsCommonName, "tls-common-name", "the certificate names the server only in its subject";
     TlsRare, "tls-rare", "the server needs a rare algorithm, or has an unusual certificate";
     TlsUnusedExpiredCertificate, "tls-unused-expired-certificate",
@@ -63,17 +64,19 @@ oddities! {
     HttpChunk, "http-chunk", "other text follows the size of a chunk";
     HttpExtraBytes, "http-extra-bytes", "bytes follow the end of the body";
     HttpContentCoding, "http-content-coding",
-        "Content-Encoding is unusual, or the body does not quite fit it";
+        "Content-Encoding is unusual, or the body does not fully match it";
     Http2Refused, "http2-refused",
         "the server offers HTTP/2, but requires HTTP/1.1 for the request";
-    Http2Retried, "http2-retried", "the server turns a request away unread, but takes it again";
+    Http2Retried, "http2-retried",
+        "the server rejects a request without processing it, but accepts the retry";
     JsonByteOrderMark, "json-byte-order-mark", "a byte order mark precedes the JSON";
 
     // Redirects and URLs.
     RedirectDowngrade, "redirect-downgrade", "a redirect leads from https to http";
     RedirectLocation, "redirect-location", "a Location is not a valid URL as it is written";
     RedirectStatus, "redirect-status", "a redirect has a status other than 301-303, 307 or 308";
-    UrlUnencoded, "url-unencoded", "the probe's URL has a space, or a % that begins no escape";
+    UrlUnencoded, "url-unencoded",
+        "the probe's URL has a space, or a % that is not part of an escape sequence";
 
     // Commands and journeys.
     CommandWarning, "command-warning", "a Nagios plugin reports WARNING";

@@ -31,7 +31,7 @@ const ADDED_BYTES_MAX: usize = 16 << 20;
 
 fields! {
     struct ParameterFields {
-        /// The value without `--set`.
+        /// The value to use if `--set` gives none.
         _default: String = text(),
     }
 }

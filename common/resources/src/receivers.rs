@@ -146,7 +146,7 @@ fields! {
         /// A read-only key of the REST API. Probity needs it for an acknowledgement whose webhook
         /// has no incident_key.
         api_key: String = secret(),
-        /// The URL of the REST API. By default, it is that of the region of url.
+        /// The URL of the REST API. By default, the API in the same region as url.
         api_url: String = service_url(http_url, "https://api.eu.pagerduty.com"),
         /// An HTTP proxy for this receiver, instead of the one in coordinator.yaml.
         proxy: Option<HttpProxy> = proxy(),
@@ -241,7 +241,7 @@ fields! {
     struct EmailAuthFields {
         /// The user's name and password.
         basic: Option<BasicAuth> = basic(),
-        /// A login with an OAuth 2 token (XOAUTH2), as Microsoft 365 and Gmail want.
+        /// A login with an OAuth 2 token (XOAUTH2), as Microsoft 365 and Gmail expect.
         oauth2: Option<EmailOAuth2> = object(oauth2),
     }
     rules [Rule::excludes("basic", &["oauth2"]).at("oauth2")]
@@ -315,7 +315,8 @@ fields! {
         headers: Vec<Header> = webhook_headers::headers(),
         /// Signs each request as in Standard Webhooks.
         hmac: String = secret(),
-        /// A chat service. Its own body and budget replace the CloudEvent.
+        /// A chat service. The webhook then sends that service's format instead of a CloudEvent,
+        /// and uses that service's rate limit (budget).
         format: String = word(&message_budget::chat_formats()),
         /// A request body of your own, instead of the CloudEvent.
         body: Option<WebhookBody> = object(body),

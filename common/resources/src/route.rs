@@ -18,19 +18,19 @@ fields! {
         r#match: BTreeMap<String, String> = text_map(),
         /// Names of the receivers.
         receivers: Vec<String> = list_of(1..=usize::MAX, "receivers", name()).required(),
-        /// One message for the incidents that share these labels; [probe] gives one for each probe.
-        /// Without it, each incident has its own message. Alertmanager, and a webhook without a
-        /// budget, always get single alerts.
+        /// Groups incidents with the same values of these labels into one message; [probe] gives
+        /// one message per probe. Without it, each incident has its own message. Alertmanager, and
+        /// a webhook without a budget, always get single alerts.
         group_by: Vec<String> = list_of(1..=GROUP_LABELS_MAX, "labels", parsed(label, "team")),
         /// How long the first alert of a message waits for others.
         group_wait: u64 = duration_in("0s", "1h").or("30s"),
-        /// Time between reminders, until a user acknowledges the incident. Without it, there are
-        /// none.
+        /// Time between reminders, until a user acknowledges the incident. By default, no reminders
+        /// are sent.
         repeat_every: Option<u64> = duration_in("1s", "30d"),
         /// Additional receivers for an incident that is not acknowledged in time.
         escalate: Vec<StepFields> = list_of(0..=ESCALATIONS_MAX, "steps", object(as_written)),
-        /// When the route is open. At other times its alerts wait, except for an urgent alert that
-        /// no other receiver takes.
+        /// The hours in which the route is open, and delivers alerts. At other times its alerts
+        /// wait, except for an urgent alert that no other receiver gets.
         hours: Option<RouteHours> = crate::route_hours::hours(),
     }
     rules [Rule::need(&["groupWait"], "groupBy")]
@@ -38,7 +38,7 @@ fields! {
 
 fields! {
     struct StepFields {
-        /// The time since the route got the incident's first alert.
+        /// When to escalate, counted from when the route got the incident's first alert.
         after: Option<u64> = duration_in("1s", "30d").required(),
         /// Names of the receivers.
         receivers: Vec<String> = list_of(1..=ESCALATIONS_MAX, "receivers", name()).required(),

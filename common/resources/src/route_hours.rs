@@ -15,8 +15,8 @@ fields! {
         days: Vec<u32> = list_of(1..=7, "days", string(days, "mon-fri")),
         /// When the route opens, such as "08:00". Without it, at midnight.
         from: u32 = string(start_minute, "08:00"),
-        /// When the route closes. A time that is not after from is on the next day. Without it, at
-        /// midnight.
+        /// When the route closes. If this time is not later than `from`, it is on the next day.
+        /// Without it, at midnight.
         until: u32 = string(minute, "18:00"),
         /// The time zone, such as Europe/Berlin or UTC.
         time_zone: String = text_like("Europe/Berlin").required(),

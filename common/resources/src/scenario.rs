@@ -38,15 +38,16 @@ fields! {
         notifications: Option<ScenarioNotifications> = options::notifications().or("deliver"),
         /// Runs the scenario at regular times. Its author needs the role chaos or admin.
         schedule: Option<ScenarioSchedule> = options::schedule(),
-        /// Other systems, whose alerts the conditions and expectations name as SOURCE/ALERTNAME.
+        /// External alerting systems. Conditions and expectations refer to their alerts as
+        /// SOURCE/ALERTNAME.
         alert_sources: Vec<ExternalSource> = alert_sources::sources(),
         /// Hosts or pods that get faults, by name.
         targets: BTreeMap<String, TargetFields> = map_of(LIST_MAX, None, object(as_written)),
-        /// Conditions that must hold before the first step. All but those about a budget must hold
-        /// again after the last.
+        /// Conditions that must hold before the first step. Except for conditions on a budget, they
+        /// must hold again after the last step.
         steady_state: Vec<Condition> = list_of(0..=LIST_MAX, "conditions", object(steady)),
-        /// Commands that run from before the first fault until the last one is evaluated. The end
-        /// of one stops nothing else.
+        /// Commands that generate load, from before the first fault until the last fault is
+        /// evaluated. If a command ends early, the game day continues.
         load: Vec<ScenarioStep> = scenario_steps::load(),
         /// Steps that run in order.
         steps: Vec<ScenarioStep> =
@@ -119,8 +120,8 @@ fields! {
         percent: u32 = int(1..=100).or("100"),
         /// The maximum number of hosts or pods that get the faults.
         max: u32 = int(1..=10_000),
-        /// The probes that watch a chosen host or pod itself may fail, until 1m after the undo.
-        /// Their alerts then follow notifications, and are not unexpected.
+        /// Allows the probes of a chosen host or pod to fail, until 1m after the undo.
+        /// spec.notifications then applies to their alerts, which do not count as unexpected pages.
         may_fail: bool = flag().or("false"),
     }
     rules [Rule::requires("whereUp", "max"), Rule::excludes("whereUp", &["percent", "hosts"])]
@@ -300,11 +301,11 @@ const ALERT_GOALS: &str = "firesWithin, resolvesWithin or fires: never";
 
 fields! {
     struct ExpectationFields {
-        /// The step that this is expected of. Without it: of each step.
+        /// The step to which the expectation applies. By default, it applies to each step.
         step: String = name(),
         /// An alert, as SLO/RULE or PROBE/RULE.
         alert: Option<String> = string(rule_name, "web/fast"),
-        /// Each routed receiver must accept the alert within this time of the injection.
+        /// The alert must be delivered to each routed receiver within this time of the injection.
         fires_within: u64 = duration(),
         /// For firesWithin, only this receiver counts.
         receiver: String = name(),
@@ -314,28 +315,28 @@ fields! {
         fires: bool = words(&[("never", true)]),
         /// Name of a probe.
         probe: Option<String> = text(),
-        /// The verdict that the probe must have. any explores: each fault ends once the probe is
-        /// down, or has been good for the time in within.
+        /// The verdict that the probe must have. The value any is for exploring: each fault ends
+        /// once the probe is down, or has been good for the duration in `within`.
         verdict: Option<Verdict> = words(EXPECTED_VERDICTS),
-        /// With verdict: any, the steps in which all runs must be good.
+        /// With `verdict: any`: the steps in which all runs must be good.
         survives: Vec<String> = list_of(0..=LIST_MAX, "steps", name()),
         /// The probe must have the verdict within this time of the injection.
         within: u64 = duration(),
         /// The probe must be up again within this time of the undo.
         recovers_within: u64 = duration(),
-        /// Instead of verdict: the probe may be down for this long in a step, and must be back
-        /// while the fault is active. After this time, its pages are real.
+        /// Instead of verdict: the probe may be down for this long in a step, and must recover
+        /// while the fault is active. After this time, its pages are delivered as in a real outage.
         outage_at_most: u64 = duration_in("100ms", "1d"),
-        /// With verdict: up or outageAtMost: the maximum error rate during a fault.
+        /// With `verdict: up` or outageAtMost: the maximum error rate during a fault.
         max_errors: Option<u32> = percent(),
         /// Name of an SLO.
         slo: String = text(),
         /// The game day may cost at most this much of the error budget.
         budget_spent: u32 = percent(),
-        /// One of the names in targets, which has whereUp.
+        /// For movesWithin: the name of an entry in targets that has whereUp.
         target: Option<String> = text(),
-        /// Another host or pod must take its role within this time of the injection, and keep it
-        /// until the undo.
+        /// Another host or pod must take over the target's role, such as primary, within this time
+        /// of the injection, and keep it until the undo.
         moves_within: u64 = duration_in("100ms", "1d"),
     }
     rules [

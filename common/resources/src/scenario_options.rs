@@ -46,9 +46,10 @@ fields! {
         cron: String = text_like("0 10 * * TUE").required(),
         /// The time zone of cron, such as Europe/Berlin.
         time_zone: String = text().or("UTC"),
-        /// A run is skipped if an SLO of the scenario's probes has less of its error budget left.
+        /// A scheduled game day is skipped if an SLO of the scenario's probes has less than this
+        /// much of its error budget left.
         budget_left: u32 = percent().or("25%"),
-        /// A run is skipped if the cluster cannot start it within this time.
+        /// A scheduled game day is skipped if the cluster cannot start it within this time.
         start_within: u64 = duration_in("30s", "1d").or("10m"),
     }
 }
@@ -102,7 +103,7 @@ pub(super) fn check(spec: &ScenarioSpec, here: &Here, errors: &mut ValidationErr
 
 fields! {
     struct PolicyFields {
-        /// Whether a second person must approve each game day of the namespace.
+        /// Whether a second user must approve each game day of the namespace.
         approval: bool = words(&[("required", true), ("none", false)]).required(),
         /// A request for approval expires after this time.
         approve_within: u64 = duration_in("1s", "7d").or("1h"),

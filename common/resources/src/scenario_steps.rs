@@ -51,13 +51,15 @@ fields! {
         /// Parameters that take several values in turn, each for an equal share of the step.
         ramp: BTreeMap<String, Vec<String>> =
             map_of(PARAMETERS_MAX, None, list_of(1..=PARTS_MAX, "values", text())),
-        /// With verdict: any, the name that the report gives to what the step disturbs.
+        /// With `verdict: any`: the name of the dependency that the step disturbs, for the report.
         dependency: String = text_like("redis.shop:6379"),
         /// How long to wait before the step: a duration or a parameter.
         after: String = string(time, "30s").or("0s"),
         /// How long the fault lasts: a duration or a parameter.
         r#for: String = string(time, "5m"),
-        /// The least reliable undo class that the step accepts.
+        /// The riskiest kind of undo that the step accepts. An automatic fault ends even if Probity
+        /// is killed, a supervised fault must be undone by Probity, and a permanent fault cannot be
+        /// undone.
         undo: UndoClass = words_and_earlier(UNDO, EARLIER_UNDO).or("supervised"),
     }
     rules [
@@ -140,10 +142,11 @@ fields! {
         /// Steps that run side by side. The next step follows the last of them.
         parallel: Vec<ScenarioStep> =
             list_of(1..=PARTS_MAX, "steps", object(|f: MemberFields, _| f.step)),
-        /// A program and its arguments, allowed like those of run. Any exit code but 0 fails the
-        /// game day, and the report shows the last lines of the output.
+        /// A program and its arguments. The prober must allow them in faults.commands. Any exit
+        /// code but 0 fails the game day, and the report shows the last lines of the output.
         check: Vec<String> = list_of(1..=WORDS_MAX, "words", text_like("./count-rows")),
-        /// A check that takes longer is stopped, and is unknown.
+        /// Time limit for the command in check. If the command takes longer, it is stopped, and its
+        /// result is unknown.
         timeout: u64 = duration_in("1s", "1d").or("1m"),
         /// How often the step runs. Each repetition is evaluated separately.
         repeat: u32 = int(1..=PARTS_MAX as u32),
@@ -174,7 +177,8 @@ fields! {
     struct LoadFields {
         /// Name of the load.
         name: String = name().required(),
-        /// A program and its arguments, allowed like those of a step. It gets SIGTERM at the end.
+        /// A program and its arguments. The prober must allow them in faults.commands. The process
+        /// gets SIGTERM at the end.
         run: Vec<String> = list_of(1..=WORDS_MAX, "words", text_like("./write-rows")).required(),
         /// One of the names in targets.
         target: String = text().required(),

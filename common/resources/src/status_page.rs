@@ -52,9 +52,9 @@ fields! {
         name: String = parsed(line, "Checkout").required(),
         /// Probes that must be up. They are in the namespace of the page.
         probes: Vec<String> = list_of(1..=STATUS_PAGE_PROBES_MAX, "probes", name()).required(),
-        /// The key of one target of these probes, if the service is only that.
+        /// The key of one target of these probes, if the service consists of only that target.
         target: String = text_like("store-17"),
-        /// Heading above the service. Services with the same section stand together.
+        /// Heading above the service. Services with the same section are grouped.
         section: String = parsed(line, "Shopping"),
         /// Headline of the page while only this service is down.
         when_down: String = parsed(line, "You cannot pay at the moment."),

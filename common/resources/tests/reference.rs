@@ -24,12 +24,12 @@ spec: {{target: \"https://example.com/\", interval: 10s}}
 
 `probity explain probe.spec.http` shows the same fields in a terminal.
 `probity explain --schema` prints a JSON Schema for editors.
-The schema cannot check what is inside a text, or how values relate; `probity validate` does.
+The schema cannot check the syntax inside strings, or rules across fields; `probity validate` does.
 
 A duration is a number with a unit, such as `500ms`, `30s` or `1h30m`.
 A size is a number of bytes, or has a unit, such as `64MiB`.
-The fields below an array are those of each item.
-A mapping whose keys you choose has at most {LABELS_MAX} entries, unless its row says less.
+For an array, the nested fields in the table belong to each item.
+A mapping whose keys you choose has at most {LABELS_MAX} entries, unless its row gives a limit.
 "
     )
 }
@@ -83,7 +83,16 @@ fn page_shows_every_field() {
 #[test]
 fn every_field_has_a_meaning() {
     let is_added = |text: &str| {
-        let sentences = ["Range:", "Values:", "Items:", "Entries:", "As ", "Exactly", "At most"];
+        let sentences = [
+            "Range:",
+            "Values:",
+            "Items:",
+            "Entries:",
+            "Write it",
+            "These fields",
+            "Exactly",
+            "At most",
+        ];
         sentences.iter().any(|start| text.starts_with(&format!(" {start}")))
     };
 

@@ -36,7 +36,7 @@ config_object! {
         pub(crate) dir: Option<PathBuf> => "backups in dataDir",
         /// Time between two backups.
         every: Time = "24h",
-        /// Number of backups that stay. With 0, none is written.
+        /// Number of backups to keep. 0 disables backups.
         keep: usize = "7",
         /// Public keys from `age-keygen`. With one or more, backups are encrypted, and also contain
         /// the server's keys, secrets, settings and resource files.

@@ -182,10 +182,11 @@ config_object! {
         /// Leave it out for a member that joins later.
         initial_members: BTreeMap<String, HostPort> = "{}",
         /// Members of the existing cluster, as `HOST:PORT`. With this key, the coordinator never
-        /// forms a cluster of its own, and notices if it has lost its data.
+        /// forms a new cluster, and detects if it has lost its data.
         other_members: Vec<HostPort> = "[]",
         /// Form the cluster without `cluster init`, once all `initialMembers` respond and none has
-        /// data. The leader also replaces each of them that returns with an empty data directory.
+        /// data. The leader also replaces any of these members that restarts with an empty data
+        /// directory.
         auto_members: bool = "false",
         /// Lets pods enrol with their service account, if the coordinator runs in Kubernetes.
         kubernetes: Option<KubernetesFile>,
@@ -211,13 +212,13 @@ config_object! {
         /// addresses, `localhost` and the hosts in `advertise` and `externalUrl` are always
         /// accepted.
         http_names: Vec<String> = "[]",
-        /// URL at which people open the cluster's web interface. If it is set, each notification
+        /// URL at which users open the cluster's web interface. If it is set, each notification
         /// links to its incident there.
         external_url: Option<WebUrl>,
         /// URL of a trace, for example `https://jaeger.example.com/trace/{traceId}`.
         /// Notifications, incidents and game days then link to their traces.
         trace_url: Option<TraceUrl>,
-        /// Share of the runs of healthy checks that probers trace, for example `10%`.
+        /// Percentage of the runs of healthy checks that probers trace, for example `10%`.
         /// `OTEL_TRACES_SAMPLER` in the environment of a prober overrides it.
         trace_good_runs: Option<Share> => "1%",
         /// OpenID identity provider whose users may use the web interface and read the HTTP API. A
@@ -251,7 +252,7 @@ config_object! {
         username: Option<String>,
         /// Secret that contains the password. The coordinator reads it when it starts.
         password: Option<SecretRef>,
-        /// Hosts that are reached directly: names, which include their subdomains, addresses and
+        /// Hosts that bypass the proxy: names (including their subdomains), IP addresses, and
         /// networks such as `10.0.0.0/8`.
         except: Vec<String> = "[]",
     }

@@ -30,15 +30,16 @@ config_object! {
         service_accounts: BTreeMap<String, Vec<String>>,
         /// How long the certificate of a pod is valid. The pod renews it.
         certificate_lifetime: Time = "30d",
-        /// Labels of the probers that are pods of the coordinator's namespace. The leader removes
-        /// such a prober when it is silent and its pod is gone. Without labels, it removes none.
-        /// Such a prober with the label `node` and without `zone` gets the zone of that node.
+        /// Labels of the probers that are pods of the coordinator's namespace. The leader removes a
+        /// matching prober when it stops reporting and its pod is gone. If this key is empty, no
+        /// prober is removed. A matching prober that has a `node` label but no `zone` label gets
+        /// the zone of that node.
         prober_labels: BTreeMap<String, String> = "{}",
         /// Let `secretRef: SECRET/KEY` read a Secret of the resource's namespace, if the
         /// coordinator's service account may get it.
         read_secrets: bool = "false",
-        /// An existing ConfigMap on which the first of `initialMembers` notes the cluster's id. If
-        /// it finds another id there, `ProbityStateLost` fires.
+        /// An existing ConfigMap on which the first of `initialMembers` records the cluster's id.
+        /// If that member finds a different id there, `ProbityStateLost` fires.
         config_map: Option<String>,
         /// The operator's Deployment in the coordinator's namespace. `ProbityOperatorDown` fires
         /// while it exists and has no ready pod.

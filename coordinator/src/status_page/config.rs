@@ -73,9 +73,9 @@ config_object! {
         name: String,
         /// Probes that must be up, as `NAMESPACE/NAME`.
         probes: Vec<String>,
-        /// The key of one target of these probes, if the service is only that.
+        /// The key of one target of these probes, if the service consists of only that target.
         target: Option<String>,
-        /// Heading above the service. Services with the same section stand together.
+        /// Heading above the service. Services with the same section are grouped.
         section: Option<String>,
         /// Headline of the page while only this service is down.
         when_down: Option<String>,

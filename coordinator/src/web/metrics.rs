@@ -24,24 +24,25 @@ probity_server::metrics! {
     /// The metrics that each coordinator exports about itself.
     pub const MEMBER_METRICS;
     BUILD_INFO: Gauge "probity_build_info" [version] "Version of this member.";
-    LEADER: Gauge "probity_raft_leader" [] "Whether this member leads.";
-    TERM: Gauge "probity_raft_term" [] "The term that this member knows.";
-    APPLIED: Gauge "probity_raft_applied_index" [] "The latest entry that is applied here.";
+    LEADER: Gauge "probity_raft_leader" [] "Whether this member is the leader.";
+    TERM: Gauge "probity_raft_term" [] "The current Raft term of this member.";
+    APPLIED: Gauge "probity_raft_applied_index" []
+        "Index of the latest Raft entry that this member has applied.";
     COMMITTED: Gauge "probity_raft_commit_index" []
-        "The latest entry that this member knows to be committed.";
+        "Index of the latest Raft entry that this member knows to be committed.";
     SLOW_LOOKS: Counter "probity_replica_slow_looks_total" [name]
         "Reads of the state that took more than 5 ms on the replica's thread; each is a bug.";
     CONNECTIONS: Gauge "probity_connections" [] "Open connections to this coordinator.";
     REFUSED: Counter "probity_connections_refused_total" []
-        "Connections that were refused because of a limit.";
+        "Connections that were rejected because of a limit.";
     CLOSED_IDLE: Counter "probity_connections_closed_idle_total" []
         "Idle connections that were closed after 20 s, or to make room for a new connection.";
     FAILED_HANDSHAKES: Counter "probity_handshakes_failed_total" []
         "TLS handshakes that failed or timed out.";
     CLOCK_OFFSET: Gauge "probity_clock_offset_seconds" []
-        "How far this member's wall clock is ahead of most members'; 0 within one second.";
+        "How far this member's wall clock is ahead of the majority's; 0 if within one second.";
     LOG_TIME_AHEAD: Gauge "probity_log_time_ahead_seconds" []
-        "How far log time is ahead of calendar time, after the clocks have stepped back.";
+        "How far the Raft log's time is ahead of the wall clocks, after they have stepped back.";
     BACKUP_FAILING: Gauge "probity_backup_failing" []
         "Whether the last regular backup of this member failed.";
     WARNING: Gauge "probity_member_warning" [kind]
@@ -49,7 +50,7 @@ probity_server::metrics! {
     WAITING_SPANS: Gauge "probity_waiting_spans" []
         "Spans that the OpenTelemetry collector has not accepted yet.";
     DROPPED_SPANS: Counter "probity_dropped_spans_total" [trace, reason]
-        "Spans that were dropped; the trace of work that ended with an error is `failed`.";
+        "Spans that were dropped; the label `trace` is `failed` for work that ended in an error.";
     DROPPED_LINES: Counter "probity_dropped_log_lines_total" []
         "Lines that were dropped because the reader of the log was too slow.";
 }
@@ -58,7 +59,7 @@ probity_server::metrics! {
     /// The metrics that only the leader exports.
     pub const LEADER_METRICS;
     OBJECTIVE: Gauge "probity_slo_objective_ratio" [namespace, slo]
-        "The objective; a composite has none.";
+        "The objective; absent for a composite SLO.";
     BUDGET_LEFT: Gauge "probity_slo_budget_left_ratio" [namespace, slo]
         "The fraction of the error budget that is left; absent while it is unknown.";
     STALE: Gauge "probity_slo_data_stale" [namespace, slo]
@@ -76,15 +77,16 @@ probity_server::metrics! {
     VERDICT: Gauge "probity_check_verdict" [namespace, probe, target, verdict]
         "1 for a check's current verdict.";
     DISCOVERED: Gauge "probity_discovery_targets" [namespace, probe]
-        "Discovered targets of a probe that are checked.";
+        "Number of discovered targets that the probe checks.";
     DISCOVERY_FAILING: Gauge "probity_discovery_failing" [namespace, probe]
         "Whether the latest discovery failed, so the old targets are kept.";
     HELD: Gauge "probity_discovery_held_targets" [namespace, probe]
         "Size of a much smaller target set that waits for approval; 0 if there is none.";
-    PLANNED: Counter "probity_runs_planned_total" [] "Slots that were due.";
+    PLANNED: Counter "probity_runs_planned_total" [] "Scheduled runs that were due.";
     ACCOUNTED: Counter "probity_runs_accounted_total" [outcome, reason]
-        "Slots whose outcome is known.";
-    PENDING: Gauge "probity_runs_pending" [] "Slots that were due and are not reported.";
+        "Scheduled runs whose outcome is known.";
+    PENDING: Gauge "probity_runs_pending" []
+        "Scheduled runs that were due, but are not reported yet.";
     UNEXPLAINED: Gauge "probity_runs_unexplained" []
         "Planned runs without an explanation; any value except 0 is a bug.";
     VIOLATIONS: Gauge "probity_invariant_violations" []

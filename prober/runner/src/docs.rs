@@ -10,7 +10,8 @@ pub const EXAMPLE: &str = include_str!("../runner.yaml");
 
 const ENV: &str = "Environment variables with fixed values.";
 const SECRETS: &str = "Environment variables that a probe may fill with secrets.";
-const NAMESPACES: &str = "Namespaces whose probes may use it, at most 32. `\"*\"` stands for all.";
+const NAMESPACES: &str =
+    "Namespaces whose probes may use this entry, at most 32. `\"*\"` stands for all.";
 
 const KEYS: &[(&str, &str, &str, &str)] = &[
     ("", "object", "", "The configuration of a runner: runner.yaml."),
@@ -26,7 +27,12 @@ const KEYS: &[(&str, &str, &str, &str)] = &[
         DEFAULT_PATTERN,
         "Regular expression that the whole value must match.",
     ),
-    (".commands.parameters.NAME.default", "string", "", "Value for probes that give none."),
+    (
+        ".commands.parameters.NAME.default",
+        "string",
+        "",
+        "Value to use if a probe does not set the parameter.",
+    ),
     (
         ".commands.format",
         "string",
@@ -43,26 +49,37 @@ const KEYS: &[(&str, &str, &str, &str)] = &[
     (".commands.secrets", "array", "[]", SECRETS),
     (".commands.namespaces", "array", "[default]", NAMESPACES),
     (".journeys", "array", "[]", "Playwright projects whose test files probes may run."),
-    (".journeys.name", "string", "required", "A probe asks for `NAME/FILE`."),
+    (
+        ".journeys.name",
+        "string",
+        "required",
+        "Name of the project. A probe refers to a test file as `NAME/FILE`.",
+    ),
     (
         ".journeys.dir",
         "path",
         "required",
         "Folder with the configuration, the tests and their files.",
     ),
-    (".journeys.config", "path", "the nearest playwright.config", "Configuration, inside `dir`."),
-    (".journeys.exclude", "array", "[]", "Files that runs do not get, as lines of `.gitignore`."),
+    (
+        ".journeys.config",
+        "path",
+        "the nearest playwright.config",
+        "Playwright's configuration file, inside `dir`.",
+    ),
+    (".journeys.exclude", "array", "[]", "Files to hide from runs, as `.gitignore` patterns."),
     (
         ".journeys.targetEnv",
         "array",
         "[]",
-        "Additional variables that get the target, as `BASE_URL` does.",
+        "Environment variables that are set to the target, in addition to `BASE_URL`.",
     ),
     (
         ".journeys.isolation",
         "string",
         "full",
-        "With `hostNetwork`, tests can connect without the prober. `none` ends all isolation.",
+        "With `hostNetwork`, tests can connect directly, instead of through the prober. \
+         `none` disables all isolation.",
     ),
     (".journeys.env", "object", "", ENV),
     (".journeys.secrets", "array", "[]", SECRETS),
@@ -70,10 +87,10 @@ const KEYS: &[(&str, &str, &str, &str)] = &[
     (".chromium", "path", "found on the PATH", "The browser."),
     (".playwright", "path", "the usual folders", "The `--dir` of `probity runner install`."),
     (".limits", "object", "", "Limits of runs."),
-    (".limits.commands", "number", "16", "Commands that run at a time."),
-    (".limits.journeys", "number", "1", "Journeys that run at a time."),
-    (".limits.commandMemory", "size", "256MiB", "Memory of all processes of one command."),
-    (".limits.journeyMemory", "size", "2GiB", "Memory of all processes of one journey."),
+    (".limits.commands", "number", "16", "Maximum number of concurrent commands."),
+    (".limits.journeys", "number", "1", "Maximum number of concurrent journeys."),
+    (".limits.commandMemory", "size", "256MiB", "Memory limit for all processes of one command."),
+    (".limits.journeyMemory", "size", "2GiB", "Memory limit for all processes of one journey."),
 ];
 
 /// The path, the type, the default and the meaning of each key.

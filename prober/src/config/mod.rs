@@ -112,8 +112,8 @@ config_object! {
         /// Name of the prober, unique in the cluster. With TLS, it must equal the common name in
         /// the prober's certificate.
         name: Option<String> => "the name in its certificate, or the host's name",
-        /// gRPC addresses of coordinators, or the web address of the cluster.
-        /// The prober learns of the other members, and changes to another if one fails.
+        /// gRPC addresses of coordinators, or the web address of the cluster. The prober discovers
+        /// the other coordinators, and fails over between them.
         coordinators: Vec<CoordinatorAddress>,
         /// Labels of this prober, for example `{zone: a, role: edge}`. Probes select probers by
         /// label in `placement`, and game days do so in `targets`.
@@ -228,8 +228,8 @@ config_object! {
     struct Faults {
         /// Allowed kinds of faults, for example `[proxy.*, network.latency]`.
         allow: Vec<String> = "[]",
-        /// Commands that steps can name in `run` and `undoBy`, for example
-        /// `[kubectl drain node-*]`. A `*` at the end of an argument stands for one name.
+        /// Commands that a scenario's steps may use in `run` and `undoBy`, for example `[kubectl
+        /// drain node-*]`. A `*` at the end of an argument stands for one name.
         commands: Vec<CommandLine> = "[]",
         /// Socket of the injector, which all faults except `proxy.*` need.
         injector: PathBuf = "/run/probity/injector.sock",

@@ -23,15 +23,15 @@ probity_server::metrics! {
         "Finished runs by outcome and reason.";
     DURATION: Histogram "probity_probe_duration_seconds" [prober, namespace, probe]
         "Duration of runs that were not missed.";
-    LAG: Histogram "probity_prober_slot_lag_seconds" [prober] "How late the slots started.";
+    LAG: Histogram "probity_prober_slot_lag_seconds" [prober] "How late scheduled runs started.";
     FAILED_ATTEMPTS: Counter "probity_prober_failed_attempts_total" [prober]
         "Failed attempts that were followed by a retry.";
     LOOKS: Counter "probity_prober_second_looks_total" [prober, outcome]
-        "Second looks: with a finding, with nothing, or skipped because of their limits.";
+        "Second looks by outcome: `finding`, `nothing` found, or `skipped` because of a limit.";
     LOOK_REQUESTS: Counter "probity_prober_second_look_requests_total" [prober]
         "Requests that second looks have sent to targets. They are not runs.";
     EXTRA_RUNS: Counter "probity_prober_extra_runs_total" [prober, outcome]
-        "Ordered extra runs: started, or lapsed because of their limits.";
+        "Requested extra runs by outcome: `started`, or `lapsed` (skipped because of a limit).";
     ASSIGNMENTS: Gauge "probity_prober_assignments" [prober] "Checks that this prober runs.";
     CONNECTED: Gauge "probity_prober_connected" [prober]
         "Whether the prober is connected to a coordinator.";
@@ -39,7 +39,7 @@ probity_server::metrics! {
         "Rows in the spool that no coordinator has acknowledged.";
     SPOOL_BYTES: Gauge "probity_prober_spool_bytes" [prober] "Size of the rows in the spool.";
     DROPPED_SLOTS: Counter "probity_prober_dropped_slots_total" [prober]
-        "Slots whose outcome was dropped from the spool.";
+        "Scheduled runs whose outcome was dropped from the spool.";
     BODY_BYTES: Gauge "probity_prober_body_bytes" [prober]
         "Memory for response bodies, without the first 64 KiB of each.";
     VALUE: Gauge "probity_probe_value" [prober, namespace, probe, target, name, unit]
@@ -49,11 +49,11 @@ probity_server::metrics! {
     STEP: Gauge "probity_probe_step_duration_seconds" [prober, namespace, probe, target, step]
         "Duration of a step in the last run of a journey.";
     DROPPED_VALUES: Counter "probity_prober_dropped_values_total" [prober]
-        "Values and steps beyond the limit of 50,000 series.";
+        "Values and steps that were dropped because of the limit of 50,000 series.";
     WAITING_SPANS: Gauge "probity_prober_waiting_spans" [prober]
         "Spans that the OpenTelemetry collector has not accepted yet.";
     DROPPED_SPANS: Counter "probity_prober_dropped_spans_total" [prober, trace, reason]
-        "Spans that were dropped; the trace of a bad run is `failed`.";
+        "Spans that were dropped; the label `trace` is `failed` for a bad run.";
     DROPPED_LINES: Counter "probity_prober_dropped_log_lines_total" [prober]
         "Lines that were dropped because the reader of the log was too slow.";
 }

@@ -7,7 +7,7 @@ use clap::{Args, Subcommand};
 #[derive(Debug, Subcommand)]
 pub(crate) enum CaCommand {
     /// Create a certificate authority, and a directory with a certificate for each member, prober
-    /// and person
+    /// and user
     #[command(after_help = "Example:\n  probity ca init --dir ./tls --coordinator c1=127.0.0.1 \
             --coordinator c2=127.0.0.1 --coordinator c3=127.0.0.1 \\\n      --prober edge-1 \
             --prober edge-2 --admin me")]
@@ -25,7 +25,7 @@ pub(crate) enum CaCommand {
     #[command(after_help = "Example:\n  probity ca issue --dir ./tls --coordinator \
             c4=c4.example.com --out ./tls/c4")]
     Issue(CaIssueArgs),
-    /// Create a token to enrol once for a certificate; `token create` makes all other tokens
+    /// Create a single-use token for getting a certificate; for other tokens, use `token create`
     #[command(
         after_help = "Examples:\n  probity ca token --prober edge-3 > token\n  probity ca token \
             --client anna=operator:shop,chaos:shop,viewer\n  probity ca token --coordinator \
@@ -44,7 +44,7 @@ pub(crate) enum CaCommand {
             issuer.crt"
     )]
     Sign(CaSignArgs),
-    /// Revoke a certificate, a token, or all certificates of one prober, coordinator or person
+    /// Revoke a certificate, a token, or all certificates of one prober, coordinator or user
     #[command(
         after_help = "Examples:\n  probity ca revoke edge-3 --reason 'stolen'\n  probity ca revoke \
             5f0c2a...\n  probity ca revoke t-1a2b3c4d"
@@ -191,7 +191,7 @@ pub(crate) struct CaRevokeArgs {
     /// Treat the argument as a name, even if it looks like a serial number
     #[arg(long)]
     pub(crate) name: bool,
-    /// For the id of an invitation: also revoke the probers that have joined by it
+    /// For the id of an invitation: also revoke the probers that have joined with that invitation
     #[arg(long, conflicts_with_all = ["name", "serial"])]
     pub(crate) with_probers: bool,
     /// Reason for the revocation, which the audit log shows

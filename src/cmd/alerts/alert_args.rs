@@ -6,9 +6,9 @@ use clap::{Args, Subcommand};
 pub(crate) enum AlertCommand {
     /// List alerts that are pending, firing or cooling down (recovered, but not yet resolved)
     List(NamespacesArgs),
-    /// List past and current firings, newest first
+    /// List past and current firings of alerts, latest first
     History,
-    /// List the notifications that receivers did not accept, or that still wait
+    /// List the notifications whose delivery has failed or is still pending
     Undelivered(NamespacesArgs),
     /// Show which receivers an alert notifies; exits with 1 if it cannot notify any
     #[command(after_help = "Examples:\n  probity alert explain shop-availability/page-1h\n  \
@@ -34,7 +34,7 @@ pub(crate) enum AlertCommand {
         #[arg(long, conflicts_with = "reason")]
         undo: bool,
     },
-    /// Suppress the notifications of some alerts for a while
+    /// Suppress the notifications of some alerts for a while.
     ///
     /// Receivers that already know of an alert still get its "resolved" notification. When the
     /// silence ends, receivers are notified of the problems that still exist

@@ -6,7 +6,7 @@ use super::alert_args::NamespacesArgs;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum IncidentCommand {
-    /// List open and past incidents, newest first
+    /// List open and past incidents, latest first
     List(NamespacesArgs),
     /// Show an incident with its alerts and its timeline
     #[command(after_help = "Example:\n  probity incident show 12")]
@@ -14,7 +14,7 @@ pub(crate) enum IncidentCommand {
         /// Number of the incident, or of one of its episodes
         number: u64,
     },
-    /// Acknowledge what is failing in an incident, which ends its reminders and its escalation
+    /// Acknowledge the current failures of an incident, which ends its reminders and escalation
     #[command(after_help = "Examples:\n  probity incident ack 12 --reason 'rolling back'\n  \
                             probity incident ack 12 --undo")]
     Ack {

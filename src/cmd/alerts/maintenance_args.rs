@@ -11,11 +11,11 @@ pub(crate) enum MaintenanceCommand {
             maintenance start '*' --for 10m          everything in the namespace"
     )]
     Start(MaintenanceStartArgs),
-    /// End a running maintenance now; a recurring maintenance starts again at its next scheduled
+    /// End an active maintenance window now; a recurring window starts again at its next scheduled
     /// time
     #[command(after_help = "Example:\n  probity maintenance end web")]
     End {
-        /// Name of the maintenance [default: the running one]
+        /// Name of the maintenance window [default: the active one]
         name: Option<String>,
     },
     /// List maintenance windows: active ones first, then upcoming ones
@@ -27,7 +27,7 @@ pub(crate) struct MaintenanceStartArgs {
     /// Names of probes or SLOs as a,b; one target as PROBE/KEY; labels as key=value,key2=value2; or
     /// '*' for the whole namespace
     pub(crate) selector: String,
-    /// How long the maintenance lasts, unless it is ended earlier
+    /// How long the maintenance window lasts, unless it is ended earlier
     #[arg(long = "for", default_value = "1h", value_name = "DURATION")]
     pub(crate) duration: String,
     /// Reason for the maintenance, such as the number of a change request
@@ -36,7 +36,7 @@ pub(crate) struct MaintenanceStartArgs {
     /// Do not charge bad runs to the error budget
     #[arg(long)]
     pub(crate) exclude_budget: bool,
-    /// Also suppress the alerts of probes that depend on these, while these are down
+    /// While a selected probe is down, also suppress the alerts of the probes that depend on it
     #[arg(long, conflicts_with = "pause_probing")]
     pub(crate) dependents: bool,
     /// Do not run the selected probes

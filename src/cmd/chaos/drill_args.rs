@@ -14,7 +14,8 @@ pub(crate) struct DrillArgs {
     /// Drill all probes of the namespace
     #[arg(long, conflicts_with = "names")]
     pub(crate) all: bool,
-    /// Where pages go: none, marked (to the real receivers), or the name of one receiver
+    /// Where pages go: none, marked (to the real receivers, marked as a drill), or the name of one
+    /// receiver
     #[arg(long, default_value = "none", value_name = "WHERE")]
     pub(crate) deliver: String,
     /// Compute the time to each page from a few runs and the rules, instead of waiting for it
@@ -23,7 +24,8 @@ pub(crate) struct DrillArgs {
     /// Notify the real receivers without asking for confirmation
     #[arg(long)]
     pub(crate) yes: bool,
-    /// Repeat the drill, such as every 7d, and alert when a failure no longer pages; off ends this
+    /// Repeat the drill, such as every 7d, and alert when a failure no longer pages; `off` removes
+    /// the schedule
     #[arg(long, value_name = "DURATION", value_parser = every)]
     pub(crate) every: Option<Every>,
     /// Return as soon as the drill has started; it continues in the cluster

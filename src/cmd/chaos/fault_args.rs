@@ -136,7 +136,7 @@ pub(crate) struct Parameters {
     /// affects all its clients, or those in --to
     #[arg(long, value_name = "PORTS")]
     port: Option<String>,
-    /// Ports that a network.* fault leaves alone, of this host or a peer, separated by commas
+    /// Ports of this host or of a peer that a network.* fault does not affect, separated by commas
     #[arg(long, value_name = "PORTS")]
     spare: Option<String>,
     /// Delay to add to packets, DNS answers or HTTP requests

@@ -84,10 +84,10 @@ pub(crate) enum ClusterCommand {
         #[arg(long, conflicts_with_all = ["length", "reason"])]
         end: bool,
     },
-    /// Continue after all coordinators have returned to an old image of their machines.
+    /// Repair the cluster after all coordinators were reverted to an old machine image.
     ///
-    /// Running game days end, probers start afresh, and new alerts get unused ids. The page
-    /// ProbityWentBack and its halt end.
+    /// Running game days end, probers start afresh, and new alerts get unused ids. The alert
+    /// ProbityWentBack resolves, and its halt is lifted.
     #[command(after_help = "Examples:\n  probity cluster repair")]
     Repair,
     /// Write a consistent backup of all committed data to a file; the cluster keeps running
@@ -131,7 +131,7 @@ pub(crate) enum ClusterCommand {
 #[derive(Debug, Args)]
 pub(crate) struct ClusterCreateArgs {
     /// Names or addresses by which the hosts reach each other, separated by commas. PORT is the
-    /// gRPC port [default: 7601], and the web pages use the port before it
+    /// gRPC port [default: 7601], and the web pages use PORT minus 1
     #[arg(long, required = true, value_name = "HOST[:PORT]", value_delimiter = ',')]
     pub(crate) hosts: Vec<String>,
     /// Directory to create
@@ -140,7 +140,7 @@ pub(crate) struct ClusterCreateArgs {
     /// Name of the cluster
     #[arg(long, default_value = "probity", conflicts_with = "join")]
     pub(crate) name: String,
-    /// URL at which people open the web pages, for the links in notifications [default: the address
+    /// URL at which users open the web pages, for the links in notifications [default: the address
     /// of each coordinator]
     #[arg(long, value_name = "URL", value_parser = crate::cmd::up::args::web_url)]
     pub(crate) external_url: Option<probity_rpc::config::WebUrl>,
@@ -155,15 +155,15 @@ pub(crate) struct ClusterCreateArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct ClusterGrowArgs {
-    /// Name or address by which the members reach a new host. NAME is that of its coordinator and
-    /// prober [default: the first part of HOST]. The web pages use the port before PORT [default:
-    /// 7601]
+    /// Name or address by which the members reach a new host. NAME names the host's coordinator and
+    /// prober [default: the first part of HOST]. PORT is the gRPC port [default: 7601], and the web
+    /// pages use PORT minus 1
     #[arg(required = true, value_name = "[NAME=]HOST[:PORT]")]
     pub(crate) hosts: Vec<String>,
     /// Zone of the new probers, if their hosts share a location [default: a zone for each host]
     #[arg(long, value_name = "NAME")]
     pub(crate) zone: Option<String>,
-    /// Directory with ca.crt and ca.key [default: the one above --tls-dir]
+    /// Directory with ca.crt and ca.key [default: the parent directory of --tls-dir]
     #[arg(long, value_name = "DIR")]
     pub(crate) authority: Option<PathBuf>,
     /// Domain or address for which the new members may issue certificates; repeatable [default:

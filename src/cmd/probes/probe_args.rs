@@ -132,8 +132,8 @@ pub(crate) struct CheckArgs {
     /// as in connect=100ms; repeatable
     #[arg(long, value_parser = limit, value_name = "[PHASE=]DURATION")]
     max_duration: Vec<PhaseLimit>,
-    /// Count a run as bad if the server has one of these oddities, such as redirect-downgrade, or
-    /// any; repeatable
+    /// Count a run as bad if it has one of these warnings (oddities), such as redirect-downgrade;
+    /// `any` selects all of them; repeatable
     #[arg(
         long,
         value_parser = probity_resources::oddity::fail_on_item,
@@ -142,7 +142,8 @@ pub(crate) struct CheckArgs {
         value_name = "ODDITY,..."
     )]
     fail_on: Vec<String>,
-    /// After a failure, look for its cause: safe repeats no POST and no dialogue, and full does
+    /// Send diagnostic requests after a failure: `safe` never repeats a POST or a dialogue, `full`
+    /// repeats those too, and `none` sends nothing
     #[arg(
         long,
         value_parser = |text: &str| choose(LOOK_MODES, text),

@@ -27,7 +27,7 @@ pub(crate) struct ValidateArgs {
 pub(crate) struct ApplyArgs {
     #[command(flatten)]
     pub(crate) change: ChangeArgs,
-    /// Show the changes and review their effect on pages, without applying them
+    /// Show the changes and review their effect on paging, without applying them
     #[arg(long)]
     pub(crate) dry_run: bool,
 }
@@ -39,10 +39,12 @@ pub(crate) struct ChangeArgs {
     /// Value of $(params.NAME) in the files; repeatable
     #[arg(long, value_name = "NAME=VALUE")]
     pub(crate) set: Vec<String>,
-    /// Fail if a page is lost, doubtful or late, or if a file names another namespace than -n
+    /// Fail if the change makes a failure page late, unreliably or not at all. Also fail if a file
+    /// names a namespace other than -n
     #[arg(long)]
     pub(crate) strict: bool,
-    /// Accept a loss in this change only, as the review prints it, such as probe/NAME; repeatable
+    /// Accept a lost page, for this change only. Give the value that the review prints, such as
+    /// probe/NAME; repeatable
     #[arg(long, value_name = "LOSS", requires = "strict")]
     pub(crate) accept: Vec<String>,
     /// Delete resources that match --selector but are not in the files

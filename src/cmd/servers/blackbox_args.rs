@@ -39,7 +39,7 @@ pub(crate) struct BlackboxArgs {
     /// File with TLS and passwords, in the format of Prometheus' exporters
     #[arg(long = "web.config.file", value_name = "FILE")]
     pub(crate) web_config_file: Option<OsString>,
-    /// URL at which people reach the exporter, for example through a reverse proxy
+    /// URL at which users reach the exporter, for example through a reverse proxy
     #[arg(long = "web.external-url", value_name = "URL")]
     pub(crate) external_url: Option<String>,
     /// Path below which the exporter serves; by default the path of --web.external-url

@@ -10,14 +10,15 @@ use super::blackbox_args::listen_address;
 
 #[derive(Debug, Args)]
 pub(crate) struct OperatorArgs {
-    /// Marks the resources of this operator. It deletes each marked resource that Kubernetes does
-    /// not have, so operators that share coordinators need different names
+    /// Name with which this operator marks its resources. The operator deletes each marked resource
+    /// that Kubernetes does not have, so operators that share coordinators need different names
     #[arg(long, value_parser = Name::parse)]
     pub(crate) name: Name,
     /// Serve only these Kubernetes namespaces, separated by commas; by default all
     #[arg(long, value_name = "NAMES", value_delimiter = ',', value_parser = Name::parse)]
     pub(crate) namespaces: Vec<Name>,
-    /// Let the resources of these namespaces reach other namespaces, and disturb hosts
+    /// Let the resources of these namespaces refer to other namespaces, and inject faults into
+    /// hosts
     #[arg(long, value_name = "NAMES", value_delimiter = ',', value_parser = Name::parse)]
     pub(crate) trusted_namespaces: Vec<Name>,
     /// In a pod: get the certificate for --tls-dir with the Kubernetes service account. The

@@ -35,8 +35,8 @@ pub(crate) struct ProberArgs {
     /// Add a label to those of the configuration file, as in node=worker-3; repeatable
     #[arg(long, value_name = "KEY=VALUE", value_parser = parse_label)]
     pub(crate) label: Vec<(String, String)>,
-    /// Continue `probity join`: say what works from here, and also run the coordinator.yaml beside
-    /// the configuration file, if there is one
+    /// Used by `probity join`: report which checks work from this host. If there is a
+    /// coordinator.yaml beside the configuration file, also run that coordinator
     #[arg(long, conflicts_with_all = ["check", "insecure"])]
     pub(crate) joined: bool,
 }

@@ -42,7 +42,8 @@ pub(crate) enum SloCommand {
         /// Name of the SLO, or SLO.OBJECTIVE
         name: String,
     },
-    /// Recompute the counts of an SLO from another record; exits with 1 unless they are equal
+    /// Compare an SLO's counts with the probe's history or with Prometheus; exits with 1 unless
+    /// they match
     #[command(after_help = "Example:\n  probity slo verify shop-availability")]
     Verify {
         /// Name of the SLO, or SLO.OBJECTIVE

@@ -32,7 +32,7 @@ pub(crate) struct UpArgs {
     /// Whether `file` has only the folder into which this start has added probes.
     #[arg(skip)]
     pub(crate) only_adds: bool,
-    /// Delete the resources that the files have created, when they leave the files
+    /// Delete a resource that came from the files when you remove it from them
     #[arg(long)]
     pub(crate) prune: bool,
     /// Run a fault proxy for game days. The proxy is called NAME, listens on ADDR, and forwards to
@@ -49,7 +49,8 @@ pub(crate) struct UpArgs {
         value_parser = proxy_args::allowed_fault
     )]
     pub(crate) allow_faults: Vec<String>,
-    /// Command that steps can name in run and undoBy, such as 'kubectl drain node-*'; repeatable
+    /// Command that a scenario's steps may use in run and undoBy, such as 'kubectl drain node-*';
+    /// repeatable
     #[arg(long, value_name = "COMMAND")]
     pub(crate) allow_command: Vec<probity_proto::commands::AllowedCommand>,
     #[command(flatten)]
@@ -63,18 +64,18 @@ pub(crate) struct UpArgs {
     /// Directory for all data [default: ./probity-data, or ./probity-demo with --demo]
     #[arg(long, value_name = "DIR")]
     pub(crate) data_dir: Option<PathBuf>,
-    /// Port of the web page. If it is taken, `up` without a login or --config uses the next free
-    /// one [default: 7600]
+    /// Port of the web page. If the port is in use, `up` takes the next free one, unless it has a
+    /// login or --config [default: 7600]
     #[arg(long)]
     pub(crate) http_port: Option<u16>,
     /// Port of the gRPC API, which other commands use; chosen like --http-port [default: 7601]
     #[arg(long)]
     pub(crate) grpc_port: Option<u16>,
-    /// Address of the web page, such as 0.0.0.0:7600; the gRPC API uses the same IP address. Beyond
-    /// loopback, this turns on TLS and --login
+    /// Address of the web page, such as 0.0.0.0:7600; the gRPC API uses the same IP address. A
+    /// non-loopback address turns on TLS and --login
     #[arg(long, value_name = "ADDR", value_parser = address, conflicts_with = "http_port")]
     pub(crate) listen: Option<SocketAddr>,
-    /// URL at which people open the web page, which may have a path; turns on --login
+    /// URL at which users open the web page, which may have a path; turns on --login
     #[arg(long, value_name = "URL", value_parser = web_url)]
     pub(crate) external_url: Option<WebUrl>,
     /// Address at which additional coordinators reach this one, such as a.example.com:7601. Opens

@@ -67,7 +67,7 @@ fn add(mut row: Row, shape: &Shape, listed: &mut Option<Listed>, rows: &mut Vec<
         }
     }
     for (place, keys) in elsewhere {
-        let _ = write!(row.3, " As in {place}: {}.", keys.join(", "));
+        let _ = write!(row.3, " These fields are as in {place}: {}.", keys.join(", "));
     }
     rows.push(row);
     for field in own {
@@ -150,7 +150,9 @@ fn limits(shape: &Shape) -> Vec<String> {
         // The reference page states the usual limit once.
         Shape::Map { max: ENTRIES_MAX, .. } => Vec::new(),
         Shape::Map { max, .. } => vec![format!("Entries: at most {max}.")],
-        Shape::Object(object) if is_secret(object) => vec!["As {secretRef: NAME}.".to_owned()],
+        Shape::Object(object) if is_secret(object) => {
+            vec!["Write it as {secretRef: NAME}.".to_owned()]
+        }
         Shape::Object(object) => {
             let choices = object.all_rules().filter(|rule| rule.conditions.is_empty());
             let sentences = choices.filter(|rule| *rule.count.end() == 1).map(|rule| {

@@ -56,7 +56,8 @@ fields! {
         probes: Vec<String> = list_of(1..=100, "probes", name()).by_default("all probes"),
         /// Compute the time to each page from a few runs and the rules, instead of waiting for it.
         quick: bool = flag().or("false"),
-        /// Where pages go: none, marked (to the real receivers), or the name of one receiver.
+        /// Where pages go: none, marked (to the real receivers, marked as a drill), or the name of
+        /// one receiver.
         deliver: String = name().or("none"),
     }
 }

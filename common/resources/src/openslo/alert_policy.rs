@@ -52,11 +52,11 @@ fields! {
     struct PolicyMetadataFields {
         /// The name of the policy's rule: `probity alert explain SLO/NAME`.
         name: String = openslo_name().required(),
-        /// A name for people. It is only stored.
+        /// A display name. It is stored, but has no effect.
         _display_name: () = note(),
-        /// They are only stored.
+        /// Accepted and stored, but without effect.
         _labels: () = note(),
-        /// They are only stored.
+        /// Accepted and stored, but without effect.
         _annotations: () = note(),
     }
 }
@@ -90,20 +90,20 @@ fn warn_beside_reference(here: &Here, key: &str, errors: &mut ValidationErrors) 
 
 fields! {
     struct PolicyFields {
-        /// What the policy is for, for people.
+        /// A description of the policy.
         description: String = text(),
         /// Alert while the condition holds.
         alert_when_breaching: bool = flag().or("true"),
         /// Alert while the SLO has no data.
         alert_when_no_data: bool = flag().or("false"),
-        /// Receivers always learn of the end of an alert, so false gets a warning.
+        /// Receivers are always notified when an alert resolves, so false only causes a warning.
         alert_when_resolved: bool = flag().or("true"),
         /// When the alert fires.
         conditions: Vec<Entry<AlertConditionSpec>> =
             list_of(0..=1, "conditions", object(condition_entry).flatten())
                 .hint("write one policy for each condition"),
-        /// For whom the alerts are meant. Each target becomes the label notify_TARGET with the
-        /// value true, which routes can match.
+        /// The intended recipients of the alerts. Each target becomes the label notify_TARGET with
+        /// the value true, which routes can match.
         notification_targets: Vec<Entry<NotificationTargetSpec>> =
             list_of(0..=TARGETS_MAX, "targets", object(target_entry).flatten()),
     }
@@ -157,7 +157,7 @@ fields! {
         _api_version: String = word(&[OPENSLO_VERSION]),
         /// May be left out.
         _kind: String = word(&["AlertCondition"]),
-        /// OpenSLO's metadata of the condition. It is only stored.
+        /// OpenSLO's metadata of the condition. It is stored, but has no effect.
         _metadata: () = note(),
         /// A condition that is defined inline.
         spec: Option<AlertConditionSpec> = condition_spec(),
@@ -175,7 +175,7 @@ fn condition_entry(
 
 fields! {
     struct ConditionFields {
-        /// What the condition means, for people.
+        /// A description of the condition.
         description: String = text(),
         /// Any word that your routes use, such as page.
         severity: String = severity().required(),
@@ -255,7 +255,7 @@ fields! {
         _api_version: String = word(&[OPENSLO_VERSION]),
         /// May be left out.
         _kind: String = word(&["AlertNotificationTarget"]),
-        /// OpenSLO's metadata of the target. It is only stored.
+        /// OpenSLO's metadata of the target. It is stored, but has no effect.
         _metadata: () = note(),
         /// A target that is defined inline.
         spec: Option<NotificationTargetSpec> = target_spec(),
@@ -273,11 +273,11 @@ fn target_entry(
 
 fields! {
     struct TargetFields {
-        /// Who is notified, for people.
+        /// A description of the notification target.
         description: String = text(),
         /// A word such as slack. Alerts get the label notify_slack with the value true, which
-        /// routes can match. In the label, _ stands for each character that is not a letter or a
-        /// digit.
+        /// routes can match. In the label's name, _ replaces each character that is not a letter or
+        /// a digit.
         target: String = parsed(target, "slack").required(),
     }
 }

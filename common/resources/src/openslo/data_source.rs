@@ -51,9 +51,10 @@ pub(super) fn has_known_type(at: &At<'_>, errors: &mut ValidationErrors) -> bool
 
 fields! {
     struct DataSourceFields {
-        /// What the server holds, for people.
+        /// A description of the data source.
         description: String = text(),
-        /// Prometheus, in upper or lower case. It stands for each server with that query API.
+        /// Must be Prometheus, in upper or lower case. Use it for any server with Prometheus's
+        /// query API.
         _type: () = string(prometheus, "Prometheus").required(),
         /// How the coordinators reach the server.
         connection_details: DataSourceSpec = connection_details().required(),

@@ -11,7 +11,7 @@ use crate::promql::as_events;
 
 fields! {
     struct IndicatorFields {
-        /// What the indicator means, for people.
+        /// A description of the indicator.
         description: Option<String> = description(),
         /// The ratio of good events.
         ratio_metric: Option<Kind> = object(ratio).flatten(),
@@ -40,7 +40,7 @@ fields! {
         _api_version: String = word(&[OPENSLO_VERSION]),
         /// May be left out.
         _kind: String = word(&["SLI"]),
-        /// OpenSLO's metadata of the indicator. It is only stored.
+        /// OpenSLO's metadata of the indicator. It is stored, but has no effect.
         _metadata: () = note(),
         /// Describes the indicator.
         spec: IndicatorSpec = spec().required(),

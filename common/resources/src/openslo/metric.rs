@@ -120,9 +120,9 @@ fields! {
 
 fields! {
     struct SourceFields {
-        /// Prometheus, or probity for the runs of a probe, in upper or lower case.
+        /// The type of the source: Prometheus, or probity for the runs of a probe. Case is ignored.
         r#type: Option<SourceType> = string(SourceType::parse, "Prometheus")
-            .by_default("Prometheus, beside metricSourceRef"),
+            .by_default("Prometheus, if metricSourceRef is set"),
         /// The name of a DataSource.
         metric_source_ref: Option<String> =
             reference("prometheus").by_default("the DataSource prometheus"),

@@ -25,22 +25,23 @@ const COMPARISONS: &[(&str, Comparison)] = &[
 
 fields! {
     pub(super) struct ObjectiveFields {
-        /// A display name. Commands call an additional objective SLO.NAME, where NAME is this text
-        /// in lower case with - for other characters. If that is empty, a number or not unique,
-        /// NAME is the position from 1.
+        /// A display name. Commands refer to each objective after the first as SLO.NAME. NAME is
+        /// this text in lower case, with - for special characters. If the result is empty, a number
+        /// or not unique, NAME is the objective's position, counted from 1.
         display_name: String = text(),
         /// The ratio of events, runs or slices that must be good, such as 0.999.
         target: Option<u32> = positive_number(units::parse_ratio_ppm, "0.999", Some(1)),
         /// The same in percent, with or without %, instead of target.
         target_percent: Option<u32> = target_percent(),
-        /// With thresholdMetric: how a good value compares with value.
+        /// With thresholdMetric: the comparison with `value` that a good measurement satisfies.
         op: Option<Comparison> = comparison(),
         /// With thresholdMetric: the limit.
         value: Option<String> = decimal(),
         /// With Timeslices: a slice is good if its ratio of good events reaches this.
         time_slice_target: u32 = slice_target(),
         /// With Timeslices and RatioTimeslices: the length of a slice, as minutes or as a duration.
-        /// It is whole minutes that divide an hour, or whole hours that divide a day.
+        /// It must be a whole number of minutes that divides an hour, or of hours that divides a
+        /// day.
         time_slice_window: u64 = parsed(slice_length, "5m"),
         indicator: IndicatorUse = indicator::use_fields(),
         /// In a composite: multiplies this objective's burn rate and spent budget.

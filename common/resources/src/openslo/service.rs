@@ -6,7 +6,7 @@ use crate::define::*;
 
 fields! {
     struct ServiceFields {
-        /// What the service does, for people.
+        /// A description of the service.
         description: String = text(),
     }
 }

@@ -22,14 +22,14 @@ fields! {
     struct SloFields {
         /// Name of the service. It becomes a label of the alerts.
         service: String = text().required(),
-        /// What the objective means, for people.
+        /// A description of the objective.
         description: String = text(),
         indicator: IndicatorUse = indicator::use_fields(),
         /// The period of the objectives.
         time_window: Vec<Window> =
             list_of(1..=1, "windows", window::window()).or("[{duration: 30d}]"),
-        /// Occurrences divides good events by all events, and Timeslices good slices of time by all
-        /// slices. RatioTimeslices takes the mean of the slices' ratios.
+        /// Occurrences divides good events by all events. Timeslices divides good time slices by
+        /// all slices. RatioTimeslices takes the mean of the slices' ratios.
         budgeting_method: Option<BudgetingMethod> = words(METHODS).by_default("Occurrences"),
         /// The objectives. If each has its own indicator and the SLO has none, the SLO is a
         /// composite.

@@ -61,7 +61,7 @@ fields! {
         duration: Option<Length> = length_in("1h", "400d", "28d").required(),
         /// Whether the window always ends now.
         _is_rolling: bool = flag().by_default("true, unless calendar is given"),
-        /// Makes the window begin anew, with a full budget, after each duration.
+        /// Makes the window calendar-aligned: it restarts with a full budget after each duration.
         calendar: Option<CalendarFields> = object(as_written::<CalendarFields>),
     }
     rules [
@@ -76,8 +76,8 @@ fields! {
 
 fields! {
     struct CalendarFields {
-        /// The start of any one period in timeZone, such as 2026-01-01 00:00:00. Its time of day is
-        /// a multiple of 15 minutes.
+        /// The start of any one period in timeZone, such as 2026-01-01 00:00:00. The time of day
+        /// must be a multiple of 15 minutes.
         start_time: String = string(start_time, "2026-01-01 00:00:00").required(),
         /// The time zone, such as Europe/Berlin or UTC.
         time_zone: String = text_like("UTC").required(),

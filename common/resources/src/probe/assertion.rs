@@ -102,7 +102,7 @@ fields! {
         /// Selects values in a JSON body (RFC 9535). It needs matches, or one of the keys below.
         json_path: Option<String> = string(json_path, "$.status"),
         /// The selected value must equal this value. Without jsonPath, the body must be this text,
-        /// apart from space around it.
+        /// ignoring surrounding whitespace.
         equals: Option<Value> = json(JsonShape::Any),
         /// The selected value must differ from this value.
         not_equals: Option<Value> = json(JsonShape::Any),
@@ -116,7 +116,8 @@ fields! {
         at_least: Option<Value> = json(JsonShape::Number),
         /// Whether the path must select a value, or must select none.
         exists: Option<bool> = flag(),
-        /// How many values the path must select. `$.items` selects one, and `$.items[*]` each item.
+        /// How many values the path must select. `$.items` selects one value, the array;
+        /// `$.items[*]` selects each of its items.
         count: Option<Value> = json(JsonShape::Count),
         /// The selected array must have at least this many items.
         min_items: Option<u32> = int(1..=1_000_000),

@@ -235,9 +235,9 @@ fn plain_server(text: &str) -> Result<ResolverServer, String> {
 
 fields! {
     struct KubernetesFields {
-        /// With service, each port of each Service is a target, if it has the probe's protocol.
-        /// With ingress, each host and path of each Ingress is a target, and with httproute, of
-        /// each HTTPRoute.
+        /// The kind of object to discover. With service, each Service port that has the probe's
+        /// protocol is a target. With ingress or httproute, each host and path of an Ingress or
+        /// HTTPRoute is a target.
         role: String = word(&["service", "ingress", "httproute"]).required(),
         /// Kubernetes namespaces to list.
         namespaces: Vec<String> =

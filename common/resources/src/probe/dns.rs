@@ -18,7 +18,7 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
 fields! {
     pub(super) struct DnsFields {
         /// host or host:port of the server. The value system queries the resolver of the prober's
-        /// host, and the target can be the name.
+        /// host; the target can then be the name to query.
         server: String = target_or("1.1.1.1"),
         /// The name to query. It is required unless a server is given.
         name: String = target_or("example.com"),
@@ -231,7 +231,7 @@ fields! {
         contains: Vec<String> = list(text()),
         /// A record of this type must be there. An alias alone does not count.
         has_type: Option<String> = parsed(dns_types::canonical_record_type, "A"),
-        /// Regular expressions, each of which a record must match.
+        /// Regular expressions. Each must match at least one record.
         matches: Vec<String> = list(pattern()),
         /// Regular expressions that no record may match.
         not_matches: Vec<String> = list(pattern()),

@@ -12,9 +12,10 @@ const REASON_BYTES_MAX: usize = 200;
 
 fields! {
     struct DrillFields {
-        /// A page that comes later after the start of a failure is a gap.
+        /// A failure that takes longer than this to page is a gap.
         page_within: u64 = duration_in("1s", "365d").or("1h"),
-        /// Gaps that do not fail a drill: the name of a mode, such as one_zone, and your reason.
+        /// Gaps that do not fail a drill. Each key is a failure mode, such as one_zone, and its
+        /// value is your reason.
         accept: BTreeMap<String, String> = map_of(32, None, parsed(reason, "one zone is enough")),
     }
 }

@@ -38,24 +38,24 @@ fields! {
         /// and expect, $(captures.NAME) refers to a value that an earlier request captured.
         requests: Option<Vec<StepFields>> =
             list_of(1..=REQUESTS_MAX, "requests", object(as_written)),
-        /// auto is 2 if the server offers it by ALPN, otherwise 1.1. Without TLS, 2 is used by
-        /// prior knowledge. 3 is QUIC straight to the target.
+        /// HTTP version. auto uses HTTP/2 if the server offers it by ALPN, otherwise HTTP/1.1.
+        /// Without TLS, 2 means HTTP/2 with prior knowledge. 3 connects directly with QUIC.
         version: HttpVersion = words(HTTP_VERSIONS).or("auto"),
         /// Reuse connections for later requests and runs. A run on a reused connection has no
         /// resolve, connect or tls phase.
         reuse: bool = flag().or("false"),
         /// Proxy to use. The proxy resolves names.
         proxy: Option<HttpProxy> = object(proxy),
-        /// Report the start of the body that comes with an unexpected status of 400 or more.
-        /// Notifications show it.
+        /// If the status is unexpected and 400 or more, report the start of the body. Notifications
+        /// show this excerpt.
         excerpt: bool = flag().or("true"),
         /// Content codings to request and decode.
         compression: Vec<String> = list(word(CODINGS)),
-        /// Maximum size of the received body. A larger body is bad. With the default, a body that
-        /// nothing reads may have 100MiB.
+        /// Maximum size of the received body. A larger body is bad. With the default, a body may
+        /// have up to 100MiB if no assertion or capture reads it.
         max_body_bytes: u64 = size_up_to(BODY_MAX).or("1MiB"),
-        /// Maximum size of the decoded body. A larger body is bad. With the default, a body that
-        /// nothing reads may be larger.
+        /// Maximum size of the decoded body. A larger body is bad. The default limit applies only
+        /// if an assertion or a capture reads the body.
         max_decompressed_bytes: u64 = size_up_to(BODY_MAX).or("10MiB"),
         /// TLS options: how the server is verified.
         tls: Option<TlsOptions> = tls::options(),

@@ -39,8 +39,8 @@ fields! {
         form: Vec<Header> = form(),
         /// Any YAML value, which is sent as JSON.
         json: String = json(JsonShape::Any).then(json_body),
-        /// A file in the prober's secrets directory, whose content is sent without a final line
-        /// break, as all secrets are.
+        /// A file in the prober's secrets directory to send as the body. As with all secrets, a
+        /// final line break is removed.
         body_file: String = secret(),
         /// Authentication.
         auth: Option<HttpAuth> = object(auth),
@@ -225,8 +225,8 @@ fields! {
         status: Vec<StatusRange> = list(parsed(status_range, "200"))
             .then(|all, _, _| Some(all).filter(|all| !all.is_empty()))
             .or("[2xx]"),
-        /// The name of the site, or a list of which one is enough. The page must have it in its
-        /// title, in any case, or anywhere exactly as written here.
+        /// The name of the site, or a list of alternative names. The page must contain the name in
+        /// its title (ignoring case), or anywhere else exactly as written.
         title: Vec<String> = one_or_more_texts(),
         /// With false, the title must not be that of an error, maintenance or parking page.
         error_page: Option<bool> = flag(),

@@ -74,14 +74,16 @@ fields! {
         /// Parameters, by name. Other fields refer to them as $(params.NAME).
         _parameters: BTreeMap<String, ()> = crate::parameters::declarations(),
         /// The target, if there is only one: a URL, host or host:port. Other fields can refer to it
-        /// as $(target.address). A scheme, such as https:// or tcp://, selects the kind.
+        /// as $(target.address). A scheme, such as https:// or tcp://, selects the kind of probe.
         target: Option<String> = text_like("https://example.com/"),
-        /// Several targets, instead of target: a list, or a source. Each is a separate check.
+        /// Several targets, instead of target: a list, or a source of service discovery. Each
+        /// target is a separate check.
         targets: Option<(Vec<Target>, Option<Discovery>)> = discovery::list_or_source(),
         /// Time between two runs on one prober. The default of a journey is 5m.
         interval: u64 = duration_in("100ms", "1d").or(DEFAULT_INTERVAL),
-        /// A run that takes longer, with its retries, is bad. It is at most the interval, and so is
-        /// its default. The default of a journey or a domain is 30s.
+        /// Time limit for a run, including its retries; a longer run is bad. The timeout cannot
+        /// exceed the interval, and a shorter interval lowers the default. For a journey or a
+        /// domain, the default is 30s.
         timeout: u64 = duration_in("1ms", "1d").or(DEFAULT_TIMEOUT),
         /// Timeout of a single attempt, so that time is left for retries; at most the timeout.
         attempt_timeout: u64 = duration_in("1ms", "1d").by_default("timeout"),
@@ -94,14 +96,15 @@ fields! {
             duration().map(|max_us| vec![PhaseLimit { phase: "total".to_owned(), max_us }]),
             object(phase_limits),
         ),
-        /// Oddities that make a run bad, such as tls-old-cipher, or any. Other oddities only appear
-        /// in the facts of the run.
+        /// Warnings (oddities) that make a run bad, such as tls-old-cipher; the value any selects
+        /// all of them. Other oddities are only reported with the run.
         fail_on: Vec<String> = list_of(0..=128, "oddities", string(fail_on_item, "any")),
-        /// What a prober does when the probe fails. With safe it looks for the cause, and repeats
-        /// only requests that change nothing. With full it also repeats a POST or a dialogue.
+        /// Which diagnostic requests a prober sends to find the cause of a failure. With safe, it
+        /// repeats only requests that change nothing. With full, it also repeats a POST or a
+        /// dialogue.
         second_look: LookMode = words(LOOK_MODES).or("safe"),
-        /// Time between the extra runs that a check makes while it is new or fails, if its interval
-        /// is longer; 0s switches them off. They need a request that secondLook may repeat.
+        /// Time between extra runs; 0s disables them. A check with a longer interval makes extra
+        /// runs while it is new or failing, but only if secondLook allows repeating its request.
         extra_runs: Option<u64> = duration_in("0s", "1d").by_default("30s"),
         net: Option<NetOptions> = inline(net::net),
         /// Selects the probers that run the probe.
@@ -116,10 +119,10 @@ fields! {
         _slo: String = crate::owned_slo::objective(),
         /// The BurnRatePolicy with the alert rules of that SLO, instead of the default rules.
         _slo_policy: String = crate::owned_slo::policy(),
-        /// Probes that this one needs, as NAME or NAMESPACE/NAME. While one of them is down, the
-        /// alerts of this probe join its incident.
+        /// Probes that this one needs, as NAME or NAMESPACE/NAME. While such a dependency is down,
+        /// this probe's alerts join the dependency's incident.
         depends_on: Vec<String> = list_of(0..=20, "probes", parsed(dependency, "database")),
-        /// What a drill of this probe, and the review of a change, count as a gap.
+        /// Defines what drills and change reviews count as a gap: a failure that would not page.
         drill: Option<DrillGoals> = drill::goals(),
         /// An HTTP(S) request, or several requests in order.
         http: Option<Kind> = object(http::http).map(Kind::Http),
@@ -129,7 +132,7 @@ fields! {
         dns: Option<Kind> = object(dns::dns).map(Kind::Dns).switch(),
         /// Echo requests (ping).
         icmp: Option<Kind> = object(icmp::icmp).map(Kind::Icmp).switch(),
-        /// A certificate watch: completes a TLS handshake and checks the server's certificates.
+        /// A certificate check: completes a TLS handshake and checks the server's certificates.
         tls: Option<Kind> = object(tls::watch).map(Kind::Tls).switch(),
         /// Sends a datagram and waits for a response.
         udp: Option<Kind> = object(udp::udp).map(Kind::Udp).switch(),

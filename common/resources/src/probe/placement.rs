@@ -19,11 +19,12 @@ fields! {
         /// Selects the suitable probers. Without it, all probers are suitable.
         selector: Option<Selector> =
             object(|f: SelectorFields, _| Selector { match_labels: f.match_labels }),
-        /// The zones that run the probe: their names, or all. Each gives one prober, and additional
-        /// hosts fill up to three. A listed zone counts even if the probe has never worked there.
+        /// The zones that run the probe: their names, or all. The probe runs on one prober in each
+        /// zone, and on additional hosts until it has three probers. A listed zone counts for the
+        /// verdict even if the probe has never succeeded there.
         zones: Vec<String> = list_of(1..=ZONES_MAX, "zones", text_like("frankfurt")),
         /// How many probers run the probe: a number, or all. Without count and zones, a probe that
-        /// is not safe to repeat, such as a POST, runs on three at most.
+        /// is not safe to repeat, such as a POST, runs on at most three probers.
         count: (bool, u32) = count().by_default("one in each zone, filled up to 3"),
         /// A prober label. The chosen probers are spread over as many of its values as possible.
         spread_by: String = text().by_default("zone"),
@@ -97,7 +98,8 @@ fn contradiction(placement: &Placement) -> Option<(String, &'static str)> {
 
 fields! {
     pub(super) struct VerdictFields {
-        /// How many probers must report the check as down. It replaces the threshold of zones.
+        /// How many probers must report the check as down. If it is set, the verdict counts probers
+        /// instead of zones.
         quorum: u32 =
             int(1..=100).by_default("two zones, or half of them; in a single zone, 2 probers"),
         /// Consecutive bad runs after which a prober reports the check as down.

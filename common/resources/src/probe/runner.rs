@@ -38,7 +38,7 @@ fields! {
     pub(super) struct BrowserFields {
         /// A project in the runner's configuration, and a test file in its directory.
         journey: String = parsed(journey, "shop/buy.spec.ts").required(),
-        /// The project of Playwright's configuration that runs. Without it, each for Chromium does.
+        /// The Playwright project to run. By default, all projects that use Chromium run.
         project: Option<String> = choice("chromium"),
         /// Run only the tests whose title or tags match this regular expression, as with --grep.
         grep: Option<String> = choice("smoke"),
@@ -46,7 +46,7 @@ fields! {
         grep_invert: Option<String> = choice("destructive"),
         /// Secrets, by the names of their environment variables. The runner must allow each name.
         secrets: BTreeMap<String, String> = variables(),
-        /// The hosts that get the header traceparent, besides that of the target.
+        /// Hosts that get the traceparent header, in addition to the target's host.
         own_hosts: Vec<String> = list_of(0..=ENTRIES_MAX, "hosts", parsed(host, "api.example.com")),
         /// Limits of web vitals. A run is bad if one of its pages is above a limit.
         vitals: BTreeMap<String, u64> = object(vitals),

@@ -41,7 +41,8 @@ fields! {
             string(pin, "sha256/47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU="),
         ),
         /// The server must staple a valid OCSP response: about this certificate, signed by its
-        /// issuer, and current. A stapled response with the status revoked is bad in any case.
+        /// issuer, and current. A stapled response with the status revoked is bad even without this
+        /// setting.
         require_staple: bool = flag().or("false"),
         /// Accept any certificate. Every result mentions this.
         skip_verify: bool = flag().or("false"),

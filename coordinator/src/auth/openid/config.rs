@@ -58,7 +58,7 @@ probity_rpc::config_object! {
         client_secret: Option<SecretRef>,
         /// Scopes to ask for, besides `openid`.
         pub(super) scopes: Vec<String> = "[profile, email]",
-        /// Lets operators change probes, receivers and maintenances on the web pages.
+        /// Lets operators change probes, receivers and maintenance windows on the web pages.
         pub(super) change_resources: bool = "false",
     }
 }

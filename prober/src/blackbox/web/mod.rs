@@ -26,7 +26,7 @@ use tls::Certificates;
 pub struct WebOptions {
     /// A file with TLS, users and response headers, in the format of Prometheus' exporters.
     pub config_file: Option<PathBuf>,
-    /// The URL at which people reach the exporter, for example through a reverse proxy.
+    /// The URL at which users reach the exporter, for example through a reverse proxy.
     pub external_url: String,
     /// The path below which the exporter serves. Empty: the path of `external_url`.
     pub route_prefix: String,

@@ -19,7 +19,8 @@ pub(crate) enum GameDayCommand {
         -o junit > report.xml\n\nExit codes: 0 passed, 1 failed, 4 aborted, 5 \
             inconclusive")]
     Run(Box<GameDayRunArgs>),
-    /// Start a game day that waits for a second person; `get scenarios` lists the requests
+    /// Approve and start a game day that another user has requested; `get scenarios` lists the
+    /// requests
     Approve(ApproveArgs),
     /// Run a command on this machine, and measure its fault, deploy or failover as a game day
     #[command(after_help = "Examples:\n  probity gameday observe checkout --undo 'kubectl delete \
@@ -27,7 +28,7 @@ pub(crate) enum GameDayCommand {
             --for 2m --max-errors 1% -- ./deploy v42\n\nExit codes: 0 passed, 1 failed, 4 \
             aborted, 5 inconclusive")]
     Observe(ObserveArgs),
-    /// Find what a service connects to, and what happens when each of those is cut or slow
+    /// Find a service's dependencies, and test what happens when each one is unreachable or slow
     #[command(after_help = "Without --pods, --hosts, --unit or --container, it explores the \
             fault proxies.\n\nExamples:\n  probity gameday explore checkout --pods app=checkout\n  \
             probity gameday explore shop --unit shop.service --write shop-dependencies.yaml\n\n\
@@ -40,7 +41,7 @@ pub(crate) enum GameDayCommand {
         /// Name of the scenario, or observe-PROBE
         scenario: String,
     },
-    /// List game days, newest first
+    /// List game days, latest first
     List,
     /// Show the report of a game day, also with -o junit or -o markdown
     Report {
@@ -57,7 +58,7 @@ pub(crate) enum GameDayCommand {
         /// What you saw or did
         text: String,
     },
-    /// Let a game day pass the gate at which it waits
+    /// Continue a game day that is waiting for confirmation at a gate step
     Continue {
         /// Name, such as shop-outage-1
         name: String,
@@ -100,15 +101,15 @@ pub(crate) struct ObserveArgs {
     /// With --expect up: the maximum error rate, such as 1%
     #[arg(long, value_name = "PERCENT", value_parser = probity_proto::units::parse_percent_ppm)]
     pub(crate) max_errors: Option<u32>,
-    /// Time from the command's exit to the undo [default: what the probes, their own alerts and
-    /// --max-errors need, at least 30s]
+    /// Time from the command's exit to the undo [default: long enough to evaluate the probes, their
+    /// alerts and --max-errors; at least 30s]
     #[arg(long = "for", value_name = "DURATION", value_parser = positive_duration)]
     pub(crate) hold: Option<u64>,
-    /// Limit for going down and paging, from the command's start [default: as --for]
+    /// Time in which the probes must go down and page, from the command's start [default: as --for]
     #[arg(long, value_name = "DURATION", value_parser = positive_duration)]
     pub(crate) within: Option<u64>,
-    /// Limit for being up again, from the start of the undo, or else of the command [default: 2m
-    /// more than the probes need]
+    /// Time in which the probes must be up again, counted from the start of the undo. Without
+    /// --undo, it counts from the start of the command [default: 2m more than the probes need]
     #[arg(long, value_name = "DURATION", value_parser = positive_duration)]
     pub(crate) recovers_within: Option<u64>,
     /// Stop the command if it takes longer
@@ -155,7 +156,7 @@ pub(crate) fn named_values(texts: &[String]) -> Result<BTreeMap<String, String>,
 pub(crate) struct ApproveArgs {
     /// Name of the scenario
     pub(crate) scenario: String,
-    /// Number of the request; the command fails if another request waits instead
+    /// Number of the request; the command fails if a different request is pending
     #[arg(long, value_name = "NUMBER")]
     pub(crate) request: Option<u64>,
     /// Reject the request, or withdraw your own
@@ -168,7 +169,7 @@ pub(crate) struct ApproveArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct GameDayRunArgs {
-    /// Name of the scenario; with -f, only if the files have several
+    /// Name of the scenario; with -f, needed only if the files have several scenarios
     #[arg(required_unless_present = "file")]
     pub(crate) scenario: Option<String>,
     /// Value of a parameter, as name=value; repeatable
@@ -203,11 +204,11 @@ pub(crate) struct AloneArgs {
     #[arg(long, value_name = "NAME=ADDR,SERVICE", requires = "file")]
     #[arg(value_parser = proxy_args::proxy)]
     pub(crate) proxy: Vec<probity_chaos::ProxyConfig>,
-    /// With -f: the faults that it can inject, separated by commas [default: proxy.*]
+    /// With -f: the faults that the game day can inject, separated by commas [default: proxy.*]
     #[arg(long, value_name = "KINDS", value_delimiter = ',', requires = "file")]
     #[arg(value_parser = proxy_args::allowed_fault)]
     pub(crate) allow_faults: Vec<String>,
-    /// With -f: a command that steps can name; repeatable
+    /// With -f: a command that the scenario's steps may run; repeatable
     #[arg(long, value_name = "COMMAND", requires = "file")]
     pub(crate) allow_command: Vec<probity_proto::commands::AllowedCommand>,
     /// With -f: run the commands and journeys of this runner.yaml

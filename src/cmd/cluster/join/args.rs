@@ -15,10 +15,10 @@ pub(crate) struct InviteArgs {
     /// Zone of the host. Probers of one zone share one vote
     #[arg(long, value_name = "NAME")]
     pub(crate) zone: String,
-    /// Additional label of the prober, which cannot set any itself; repeatable
+    /// Additional label of the prober; an invited prober cannot set its own labels; repeatable
     #[arg(long, value_name = "KEY=VALUE", value_parser = server_args::parse_label)]
     pub(crate) label: Vec<(String, String)>,
-    /// Let hosts come and go with one invitation, up to this many at a time
+    /// Make the invitation reusable, for a pool of up to this many hosts at a time
     #[arg(long, value_name = "COUNT")]
     pub(crate) pool: Option<NonZeroU32>,
     /// Name of the prober. The host replaces a disconnected prober of this name, for example after
@@ -28,7 +28,7 @@ pub(crate) struct InviteArgs {
     /// How long hosts can join: at most 7d, or 400d for a pool
     #[arg(long, value_name = "DURATION", default_value = "1h")]
     pub(crate) valid: String,
-    /// Give the prober the Secrets of Kubernetes that its checks name
+    /// Give the prober the Kubernetes Secrets that its checks refer to
     #[arg(long)]
     pub(crate) kubernetes_secrets: bool,
     /// Where the host reaches the server, as a URL or HOST:PORT [default: the external URL]
@@ -44,8 +44,8 @@ pub(crate) struct InviteArgs {
 pub(crate) struct JoinArgs {
     /// Web address of the server, or HOST:PORT of its gRPC port
     pub(crate) url: String,
-    /// Token of the invitation. Other users of this host can see an argument, so give a pool's
-    /// token in the variable. A host that has joined needs none
+    /// Token of the invitation. Other users of this host can see arguments, so pass a pool's token
+    /// in the environment variable. A host that has already joined needs no token
     #[arg(env = "PROBITY_JOIN_TOKEN", hide_env_values = true)]
     pub(crate) token: Option<String>,
     /// Name of the prober [default: the host's name]
@@ -66,7 +66,7 @@ pub(crate) struct JoinArgs {
     /// Allow probes to connect to this host's own addresses
     #[arg(long)]
     pub(crate) allow_loopback: bool,
-    /// Also run a coordinator at this address; needs a token of `probity cluster grow`
+    /// Also run a coordinator at this address; needs a token from `probity cluster grow`
     #[arg(long, value_name = "HOST[:PORT]", requires = "token")]
     pub(crate) coordinator: Option<String>,
 }

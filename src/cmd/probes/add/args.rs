@@ -21,7 +21,8 @@ use crate::cmd::probes::probe_args::CheckArgs;
 pub(crate) struct AddArgs {
     #[command(flatten)]
     pub(crate) new: NewFiles,
-    /// Let the public targets in the files that earlier releases wrote run in all zones
+    /// Update the probe files that earlier releases wrote, so that public targets are probed from
+    /// all zones
     #[arg(long, conflicts_with_all = ["targets", "notify", "slo", "insecure", "format"])]
     pub(crate) all_zones: bool,
     /// Directory for the URL of --notify and for credentials [default: that of the running `up`, or
@@ -42,15 +43,15 @@ pub(crate) struct AddArgs {
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("new").args(["targets", "notify"]).multiple(true)))]
 pub(crate) struct NewFiles {
-    /// Look at these targets, and write a probe for each: what `probity probe` takes, a file with
-    /// one on each line, or - for standard input
+    /// Inspect these targets, and write a probe for each. Give targets as for `probity probe`, a
+    /// file with one target per line, or - for standard input
     #[arg(value_name = "TARGET")]
     pub(crate) targets: Vec<String>,
-    /// Send all alerts to this URL of a service that --format lists, or of any webhook. It is
+    /// Send all alerts to this URL: any webhook, or one of the services in --format. The URL is
     /// stored as a secret; repeatable
     #[arg(long, value_name = "URL")]
     pub(crate) notify: Vec<String>,
-    /// The service behind --notify, if its URL does not show that
+    /// The service behind --notify, if Probity cannot detect it from the URL
     #[arg(
         long,
         value_name = "SERVICE",
@@ -59,13 +60,13 @@ pub(crate) struct NewFiles {
         value_parser = PossibleValuesParser::new(FORMATS.iter().map(|format| format.name))
     )]
     pub(crate) format: Option<String>,
-    /// If the certificate of a target cannot be verified, let its probe accept any
+    /// If the certificate of a target cannot be verified, let its probe accept any certificate
     #[arg(short = 'k', long, requires = "targets")]
     pub(crate) insecure: bool,
-    /// Give each new probe an SLO of 30 days, such as 99.9%
+    /// Give each new probe a 30-day SLO with this objective, such as 99.9%
     #[arg(long, value_name = "PERCENT", value_parser = slo_percent, requires = "targets")]
     pub(crate) slo: Option<String>,
-    /// Directory for the new files; no edit of yours is overwritten
+    /// Directory for the new files; your edits are never overwritten
     #[arg(long, value_name = "DIR", default_value = "monitoring", requires = "new")]
     pub(crate) dir: PathBuf,
 }

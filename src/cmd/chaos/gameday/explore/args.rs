@@ -9,9 +9,10 @@ use crate::args::durations::positive_duration;
 
 #[derive(Debug, Args)]
 pub(crate) struct ExploreArgs {
-    /// The service; its probes have this name, label `service` or `app`, or an SLO of this service
+    /// Name of the service. A probe is watched if it has this name, has it in the label `service`
+    /// or `app`, or has an SLO of this service
     pub(crate) service: String,
-    /// Watch this probe instead; repeatable
+    /// Watch this probe instead of the service's probes; repeatable
     #[arg(long = "probe", value_name = "NAME", conflicts_with = "list")]
     pub(crate) probes: Vec<String>,
     /// The pods of the service, such as app=checkout
@@ -32,7 +33,7 @@ pub(crate) struct ExploreArgs {
     /// Number of pods or hosts that get the faults
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=20))]
     pub(crate) max: u32,
-    /// How long to look for connections, and to wait for traffic to meet a fault
+    /// How long to look for connections, and to wait for traffic that a fault affects
     #[arg(long, value_name = "DURATION", value_parser = positive_duration, default_value = "60s")]
     pub(crate) watch: u64,
     /// Only list the dependencies, and break nothing
@@ -46,11 +47,12 @@ pub(crate) struct ExploreArgs {
     #[arg(long, value_name = "DURATIONS", value_parser = positive_duration)]
     #[arg(value_delimiter = ',', default_value = "500ms,2s")]
     pub(crate) delays: Vec<u64>,
-    /// How long a probe must stay good to survive; make it longer than your caches [default: what
-    /// its verdict needs, at least 8s]
+    /// How long a probe must stay good to survive a fault; make it longer than the lifetime of your
+    /// caches [default: the time that its verdict needs, at least 8s]
     #[arg(long = "for", value_name = "DURATION", value_parser = positive_duration)]
     pub(crate) hold: Option<u64>,
-    /// A run that fails later than this after an undo ends the exploration, and its alerts page
+    /// Time to recover after each undo. If a run fails after this time, the exploration ends, and
+    /// the probe's alerts page
     #[arg(long, value_name = "DURATION", value_parser = positive_duration, default_value = "2m")]
     pub(crate) recovers_within: u64,
     /// Abort when this much of an error budget is spent
