@@ -23,7 +23,7 @@ pub(crate) async fn status(api: &mut Api, scenario: &str) -> Result<Scenario, Fa
 /// Says that a request waits, with the command that approves it.
 pub(crate) fn advice(namespace: &str, scenario: &str, request: u64) -> String {
     format!(
-        "{scenario} waits for a second person: probity gameday approve {scenario} -n {namespace} \
+        "{scenario} waits for a second user: probity gameday approve {scenario} -n {namespace} \
          --request {request}"
     )
 }

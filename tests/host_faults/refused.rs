@@ -30,8 +30,8 @@ fn all_problems_are_shown_at_once() {
                 "  --watch: invalid address \"db:x\": expected HOST:PORT, or HOST for pings",
                 "  --for: the duration must be more than 0s and at most 1h",
                 "  --interface: this host has no interface \"eth7\"; it has lo",
-                "  --to: 10.0.0.7:22 is ssh, which faults leave alone so that people can reach \
-                 the host: choose another port",
+                "  --to: 10.0.0.7:22 is ssh, which faults leave alone so that users can reach the \
+                 host: choose another port",
             ]
         );
     });

@@ -273,7 +273,7 @@ pub(crate) fn control_path_problems(
         let Some(port) = peer.port else { continue };
         if surroundings.ssh_ports.contains(&port) {
             let message = format!(
-                "{peer} is ssh, which faults leave alone so that people can reach the host: \
+                "{peer} is ssh, which faults leave alone so that users can reach the host: \
                  choose another port"
             );
             problems.push(Problem::new("to", message));
@@ -313,7 +313,7 @@ fn own_port_problems(traffic: &Traffic, surroundings: &Surroundings) -> Vec<Prob
             servers.iter().any(|s| own.iter().any(|end| end.covers(s) || s.covers(end)))
         };
         let reasons = [
-            (surroundings.ssh_ports.contains(port), "ssh, which people need to reach the host"),
+            (surroundings.ssh_ports.contains(port), "ssh, which users need to reach the host"),
             (
                 DHCP_PORTS.contains(port) && traffic.protocol != Protocol::Tcp,
                 "DHCP, which the host needs to keep its address",
@@ -382,8 +382,8 @@ mod tests {
                 "--interface: this host has no interface \"eth7\"; it has eth0, lo, veth1",
                 "--to: 10.0.0.1:7601 is a coordinator or collector, which the prober needs: choose \
                  another peer",
-                "--to: 10.0.0.9:2022 is ssh, which faults leave alone so that people can reach \
-                 the host: choose another port",
+                "--to: 10.0.0.9:2022 is ssh, which faults leave alone so that users can reach the \
+                 host: choose another port",
                 "--to: the owner of this host protects 10.0.1.7: choose another peer",
             ]
         );

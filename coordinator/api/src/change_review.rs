@@ -254,7 +254,7 @@ fn histories(findings: &Findings, namespace: &str) -> Vec<String> {
     if !renamed.is_empty() {
         notes.push(format!(
             "History and uptime begin anew for {renamed}. To keep them, keep the name and the key: \
-             metadata.displayName changes what people read."
+             metadata.displayName changes only the displayed name."
         ));
     }
     notes

@@ -29,7 +29,7 @@ pub struct Overview {
     pub total: usize,
     /// How many of the matching probes are down.
     pub down: usize,
-    /// The probes in trouble, up to a limit: down, unknown, or unreachable from some places. Those
+    /// The probes in trouble, up to a limit: down, unknown, or unreachable from some zones. Those
     /// that are down come first.
     pub troubled: Vec<Object<Probe>>,
     /// The number of probes in trouble that did not fit into `troubled`.

@@ -173,7 +173,7 @@ fn body(day: &GameDay, trend: &Markup, now: Now<'_>) -> Markup {
                 h2 { "Limitations" }
                 p.prose {
                     @if day.faults.iter().all(is_undone) {
-                        "Probity ended the fault, so no person had to find its cause. "
+                        "Probity ended the fault, so no user had to find its cause. "
                     }
                     @if seconds_to_page(day).is_some() {
                         "The alert was delivered; whether a user saw it is not known. "

@@ -65,7 +65,7 @@ fn step_note(step: &PlannedStep) -> String {
     let refusing = step.targets.iter().filter(|target| target.refusal.is_some());
     let refusing = names(refusing.map(|target| target.name.as_str()));
     if !refusing.is_empty() {
-        note += &format!(". Not on {refusing}, which would refuse it");
+        note += &format!(". Not on {refusing}, which would reject it");
     }
     note + "."
 }

@@ -22,7 +22,7 @@ pub fn new_invitation(site: &Site) -> String {
                 "Zone"
                 input name="zone" required autocapitalize="off" spellcheck="false"
                     placeholder="singapore";
-                small { "Probers in one place share a zone, and have one vote together." }
+                small { "Probers in the same location form a zone, and share one vote." }
             }
             button.btn.main { "Show the command" }
         }

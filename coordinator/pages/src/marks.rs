@@ -44,7 +44,7 @@ pub(crate) fn mark(mark: Mark) -> Markup {
     let (class, word) = match mark {
         Mark::Up => ("s up", "up"),
         Mark::Down => ("s down", "down"),
-        Mark::Path => ("s path", "unreachable from some places"),
+        Mark::Path => ("s path", "unreachable from some zones"),
         Mark::Soon => ("s soon", "can wait"),
         Mark::Unknown => ("s unk", "unknown"),
         Mark::Past => ("s past", "over"),

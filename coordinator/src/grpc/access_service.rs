@@ -82,7 +82,7 @@ fn check_token_request(asked: &CreateTokenRequest) -> Result<Vec<Grant>, Status>
     if let Some(grant) = grants.iter().find(|grant| !is_suitable(grant)) {
         let expected = match asked.r#use() {
             TokenUse::Annotate => "annotator or annotator:NAMESPACE",
-            TokenUse::Login => "a role for people, such as operator",
+            TokenUse::Login => "a user role, such as operator",
             _ => "a user role with read access, such as viewer",
         };
         problems.push(format!("this token cannot have the role {grant}: expected {expected}"));

@@ -29,7 +29,8 @@ pub(crate) fn name_is_taken(own: &MemberRecord, cluster_id: &str, holder: &Membe
     format!(
         "in cluster {cluster_id} the name {:?} belongs to member {:x}, but this data directory \
          belongs to {:x}: a member whose data is lost does not rejoin automatically (`probity \
-         cluster replace {} {}` puts this one in its place, as does a leader with autoMembers)",
+         cluster replace {} {}` replaces the old member with this one, as does a leader with \
+         autoMembers)",
         own.name, holder.id, own.id, own.name, own.address
     )
 }

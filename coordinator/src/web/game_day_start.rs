@@ -48,7 +48,7 @@ impl Change for GameDayStart {
         let reply = on_leader!(on.start_game_day(asked, by)).await?;
         if reply.request != 0 {
             let message = format!(
-                "{scenario} waits for a second person: probity gameday approve {scenario} -n \
+                "{scenario} waits for a second user: probity gameday approve {scenario} -n \
                  {namespace} --request {}",
                 reply.request
             );

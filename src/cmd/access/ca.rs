@@ -61,7 +61,7 @@ pub(crate) fn cannot(what: &str, error: &PkiError) -> Fail {
 pub(crate) fn init(args: CaInitArgs) -> Outcome {
     let parts = parts(&args)?;
     if args.dir.join("ca.key").exists() {
-        let hint = "use `probity ca token` to add hosts and people to a running cluster, or choose \
+        let hint = "use `probity ca token` to add hosts and users to a running cluster, or choose \
             another --dir";
         return Err(Fail::no(format!(
             "{} already contains an authority, which was not changed ({hint})",
@@ -179,7 +179,7 @@ pub(crate) fn client(text: &str) -> Result<Part, String> {
     let grants: Result<Vec<Grant>, String> = roles.split(',').map(Grant::parse).collect();
     let grants = grants?;
     match grants.iter().find(|g| g.role.is_part()) {
-        Some(part) => Err(format!("{text:?}: the role {} is not for people", part.role.as_str())),
+        Some(part) => Err(format!("{text:?}: the role {} is not a user role", part.role.as_str())),
         None => Ok(Part { name: name.to_owned(), grants, hosts: Vec::new() }),
     }
 }
@@ -464,7 +464,7 @@ mod tests {
             ("anna", "expected NAME=ROLE"),
             ("anna=", "expected NAME=ROLE"),
             ("anna=root", "invalid role"),
-            ("anna=prober", "is not for people"),
+            ("anna=prober", "is not a user role"),
         ] {
             assert!(client(bad).err().is_some_and(|said| said.contains(why)), "{bad}");
         }

@@ -75,7 +75,7 @@ fn find_obstacle(unit: &str) -> io::Result<Option<String>> {
     };
     let has_protected_process = processes_in(unit).into_iter().find_map(protected_name).is_some();
     if has_protected_process || names_of(unit)?.iter().any(is_protected) {
-        return Ok(Some("is protected: people and Probity need it to end the fault".to_owned()));
+        return Ok(Some("is protected: users and Probity need it to end the fault".to_owned()));
     }
     if !is_running(unit)? {
         return Ok(Some("is not running, so it cannot be stopped".to_owned()));

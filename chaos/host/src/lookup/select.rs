@@ -160,7 +160,7 @@ pub(crate) fn select(
     found.sort_by_key(|target| target.process.pid);
     match (found.len(), protected) {
         (0, Some(process)) => {
-            Err(format!("{process} is protected: people and Probity need it to end the fault"))
+            Err(format!("{process} is protected: users and Probity need it to end the fault"))
         }
         (0, None) => Err(format!(
             "no process matches {wanted:?}: expected a name, an id, :PORT on which it listens, a \

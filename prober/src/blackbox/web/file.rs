@@ -185,7 +185,7 @@ impl WebFile {
         let parse = |text: String| WebConfig::parse(&text).map_err(|e| format!("{name}:{e}"));
         let parsed = text.clone().and_then(parse).map(Arc::new);
         if let (Some(_), Err(error)) = (&*last, &parsed) {
-            tracing::error!(error, "the web configuration is broken; refusing all requests");
+            tracing::error!(error, "the web configuration is broken; rejecting all requests");
         }
         *last = Some((text, parsed.clone()));
         parsed

@@ -54,7 +54,7 @@ impl Import {
         if !http.compression.is_empty() {
             found["compression"] = json!([http.compression]);
             self.note(
-                "not converted: an answer without compression fails the module, but not the probe \
+                "not converted: an uncompressed response fails the module, but not the probe \
                  (expect the header Content-Encoding)",
             );
         }

@@ -75,7 +75,7 @@ fn what_a_probe_cannot_do_is_named() {
         ("binary", false, "not converted: query_response with"),
         ("bytes", false, "not converted: query_response with"),
         ("broken", false, "not converted: a.yml:6:"),
-        ("packed", true, "not converted: an answer without compression"),
+        ("packed", true, "not converted: an uncompressed response"),
         ("cel", true, "not converted: fail_if_body_json_*_cel"),
         ("cel", true, "not converted: proxy_from_environment"),
         ("ws", true, "expect skips messages"),
