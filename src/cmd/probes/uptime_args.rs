@@ -11,7 +11,7 @@ pub(crate) struct UptimeArgs {
     /// Time zone in which the month begins and ends
     #[arg(long, default_value = "UTC", value_name = "NAME")]
     pub(crate) time_zone: String,
-    /// List the outages instead: the 20 longest of each probe
+    /// List the outages instead: the 20 longest of each target
     #[arg(long)]
     pub(crate) outages: bool,
     /// Show the probes of all namespaces

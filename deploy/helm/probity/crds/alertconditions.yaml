@@ -65,7 +65,7 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               description:
-                description: What the condition means, for people.
+                description: A description of the condition.
                 nullable: true
                 x-kubernetes-preserve-unknown-fields: true
               severity:

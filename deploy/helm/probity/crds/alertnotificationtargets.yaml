@@ -33,20 +33,20 @@ spec:
     name: v1
     schema:
       openAPIV3Schema:
-        description: For whom the alerts of an AlertPolicy are meant, in the format of OpenSLO v1.
+        description: A recipient of the alerts of an AlertPolicy, in the format of OpenSLO v1.
         properties:
           spec:
             nullable: true
             properties:
               description:
-                description: Who is notified, for people.
+                description: A description of the notification target.
                 nullable: true
                 x-kubernetes-preserve-unknown-fields: true
               target:
                 description: >-
                   A word such as slack. Alerts get the label notify_slack with the value true,
-                  which routes can match. In the label, _ stands for each character that is not a
-                  letter or a digit. Required.
+                  which routes can match. In the label's name, _ replaces each character that is not
+                  a letter or a digit. Required.
                 nullable: true
                 x-kubernetes-preserve-unknown-fields: true
             type: object

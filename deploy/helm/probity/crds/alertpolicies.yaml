@@ -47,7 +47,7 @@ spec:
                 nullable: true
                 type: boolean
               alertWhenResolved:
-                description: "Receivers always learn of the end of an alert, so false gets a warning. Default: true."
+                description: "Receivers are always notified when an alert resolves, so false only causes a warning. Default: true."
                 nullable: true
                 type: boolean
               conditions:
@@ -68,7 +68,7 @@ spec:
                       nullable: true
                       type: string
                     metadata:
-                      description: OpenSLO's metadata of the condition. It is only stored.
+                      description: OpenSLO's metadata of the condition. It is stored, but has no effect.
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     spec:
@@ -102,7 +102,7 @@ spec:
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         description:
-                          description: What the condition means, for people.
+                          description: A description of the condition.
                           nullable: true
                           x-kubernetes-preserve-unknown-fields: true
                         severity:
@@ -116,11 +116,11 @@ spec:
                 nullable: true
                 x-kubernetes-preserve-unknown-fields: true
               description:
-                description: What the policy is for, for people.
+                description: A description of the policy.
                 nullable: true
                 x-kubernetes-preserve-unknown-fields: true
               notificationTargets:
-                description: "For whom the alerts are meant. Each target becomes the label notify_TARGET with the value true, which routes can match. Items: at most 16. Exactly one of targetRef, spec."
+                description: "The intended recipients of the alerts. Each target becomes the label notify_TARGET with the value true, which routes can match. Items: at most 16. Exactly one of targetRef, spec."
                 items:
                   nullable: true
                   properties:
@@ -133,7 +133,7 @@ spec:
                       nullable: true
                       type: string
                     metadata:
-                      description: OpenSLO's metadata of the target. It is only stored.
+                      description: OpenSLO's metadata of the target. It is stored, but has no effect.
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     spec:
@@ -141,14 +141,14 @@ spec:
                       nullable: true
                       properties:
                         description:
-                          description: Who is notified, for people.
+                          description: A description of the notification target.
                           nullable: true
                           x-kubernetes-preserve-unknown-fields: true
                         target:
                           description: >-
                             A word such as slack. Alerts get the label notify_slack with the value true,
-                            which routes can match. In the label, _ stands for each character that is not a
-                            letter or a digit. Required.
+                            which routes can match. In the label's name, _ replaces each character that is not
+                            a letter or a digit. Required.
                           nullable: true
                           x-kubernetes-preserve-unknown-fields: true
                       type: object

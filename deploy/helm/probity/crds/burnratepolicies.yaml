@@ -49,11 +49,11 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               evidence:
-                description: The evidence that an alert needs.
+                description: How many bad runs and failing probers an alert needs before it fires.
                 nullable: true
                 properties:
                   badRuns:
-                    description: "An alert needs this many bad runs; with `placement.zones`, from each failing prober. Range: 1 to 1000. Default: 2."
+                    description: "An alert needs this many bad runs. With `placement.zones`, it needs this many from each failing prober. Range: 1 to 1000. Default: 2."
                     nullable: true
                     type: integer
                   probers:
@@ -97,7 +97,7 @@ spec:
                       additionalProperties:
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
-                      description: Annotations of this rule's alerts. They win over those of the policy.
+                      description: Annotations of this rule's alerts. They override those of the policy.
                       nullable: true
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
@@ -113,7 +113,7 @@ spec:
                       additionalProperties:
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
-                      description: Labels of this rule's alerts. They win over those of the policy.
+                      description: Labels of this rule's alerts. They override those of the policy.
                       nullable: true
                       type: object
                       x-kubernetes-preserve-unknown-fields: true

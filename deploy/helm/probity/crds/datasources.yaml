@@ -55,7 +55,7 @@ spec:
                         nullable: true
                         properties:
                           password:
-                            description: "The password. As {secretRef: NAME}. Required."
+                            description: "The password. Write it as {secretRef: NAME}. Required."
                             nullable: true
                             properties:
                               secretRef:
@@ -73,7 +73,7 @@ spec:
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       bearer:
-                        description: "A bearer token. As {secretRef: NAME}."
+                        description: "A bearer token. Write it as {secretRef: NAME}."
                         nullable: true
                         properties:
                           secretRef:
@@ -93,7 +93,7 @@ spec:
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                           clientSecret:
-                            description: "The client's secret. As {secretRef: NAME}. Required."
+                            description: "The client's secret. Write it as {secretRef: NAME}. Required."
                             nullable: true
                             properties:
                               secretRef:
@@ -157,7 +157,7 @@ spec:
                     nullable: true
                     properties:
                       password:
-                        description: "The password at the proxy. As {secretRef: NAME}."
+                        description: "The password at the proxy. Write it as {secretRef: NAME}."
                         nullable: true
                         properties:
                           secretRef:
@@ -189,7 +189,7 @@ spec:
                     nullable: true
                     properties:
                       ca:
-                        description: "Certificate authorities, in PEM. As {secretRef: NAME}."
+                        description: "Certificate authorities, in PEM. Write it as {secretRef: NAME}."
                         nullable: true
                         properties:
                           secretRef:
@@ -201,7 +201,7 @@ spec:
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       clientCertificate:
-                        description: "The client certificate chain, in PEM. As {secretRef: NAME}."
+                        description: "The client certificate chain, in PEM. Write it as {secretRef: NAME}."
                         nullable: true
                         properties:
                           secretRef:
@@ -213,7 +213,7 @@ spec:
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       clientKey:
-                        description: "The client key in PEM, unless clientCertificate contains it. As {secretRef: NAME}."
+                        description: "The client key in PEM, unless clientCertificate contains it. Write it as {secretRef: NAME}."
                         nullable: true
                         properties:
                           secretRef:
@@ -233,13 +233,13 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               description:
-                description: What the server holds, for people.
+                description: A description of the data source.
                 nullable: true
                 x-kubernetes-preserve-unknown-fields: true
               type:
                 description: >-
-                  Prometheus, in upper or lower case. It stands for each server with that query
-                  API. Required.
+                  Must be Prometheus, in upper or lower case. Use it for any server with
+                  Prometheus's query API. Required.
                 nullable: true
                 type: string
             type: object

@@ -34,7 +34,7 @@ spec:
           spec:
             properties:
               deliver:
-                description: "Where pages go: none, marked (to the real receivers), or the name of one receiver. Default: none."
+                description: "Where pages go: none, marked (to the real receivers, marked as a drill), or the name of one receiver. Default: none."
                 nullable: true
                 x-kubernetes-preserve-unknown-fields: true
               probes:

@@ -39,7 +39,7 @@ spec:
             nullable: true
             properties:
               approval:
-                description: "Whether a second person must approve each game day of the namespace. Values: required, none. Required."
+                description: "Whether a second user must approve each game day of the namespace. Values: required, none. Required."
                 nullable: true
                 type: string
               approveWithin:

@@ -43,11 +43,11 @@ spec:
                 nullable: true
                 type: string
               dependents:
-                description: "suppress also mutes the alerts of the namespace's probes that depend on a selected one, while that one is down. Values: deliver, suppress. Default: deliver."
+                description: "With suppress, while a selected probe is down, the alerts of the namespace's probes that depend on it are muted too. Values: deliver, suppress. Default: deliver."
                 nullable: true
                 type: string
               notifications:
-                description: "suppress mutes notifications until the window ends, then sends them if the alert still fires. Values: suppress, deliver. Default: suppress."
+                description: "With suppress, notifications are muted until the window ends, and are then sent if the alert still fires. Values: suppress, deliver. Default: suppress."
                 nullable: true
                 type: string
               probing:
@@ -110,7 +110,7 @@ spec:
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   targets:
-                    description: "Keys of targets. Only these targets of the probes are selected. The alerts of SLOs are not suppressed, so pause the targets too. Items: at most 50."
+                    description: "Keys of targets. Only these targets of the probes are selected. The alerts of SLOs are then not suppressed, so also set `probing: pause`. Items: at most 50."
                     items:
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true

@@ -141,16 +141,14 @@ spec:
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   ownHosts:
-                    description: "The hosts that get the header traceparent, besides that of the target. Items: at most 32."
+                    description: "Hosts that get the traceparent header, in addition to the target's host. Items: at most 32."
                     items:
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   project:
-                    description: >-
-                      The project of Playwright's configuration that runs. Without it, each for
-                      Chromium does.
+                    description: The Playwright project to run. By default, all projects that use Chromium run.
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   secrets:
@@ -236,7 +234,7 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               dependsOn:
-                description: "Probes that this one needs, as NAME or NAMESPACE/NAME. While one of them is down, the alerts of this probe join its incident. Items: at most 20."
+                description: "Probes that this one needs, as NAME or NAMESPACE/NAME. While such a dependency is down, this probe's alerts join the dependency's incident. Items: at most 20."
                 items:
                   nullable: true
                   x-kubernetes-preserve-unknown-fields: true
@@ -313,7 +311,7 @@ spec:
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                           matches:
-                            description: Regular expressions, each of which a record must match.
+                            description: Regular expressions. Each must match at least one record.
                             items:
                               nullable: true
                               x-kubernetes-preserve-unknown-fields: true
@@ -373,7 +371,7 @@ spec:
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                           matches:
-                            description: Regular expressions, each of which a record must match.
+                            description: Regular expressions. Each must match at least one record.
                             items:
                               nullable: true
                               x-kubernetes-preserve-unknown-fields: true
@@ -440,7 +438,7 @@ spec:
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                           matches:
-                            description: Regular expressions, each of which a record must match.
+                            description: Regular expressions. Each must match at least one record.
                             items:
                               nullable: true
                               x-kubernetes-preserve-unknown-fields: true
@@ -544,7 +542,7 @@ spec:
                     nullable: true
                     type: boolean
                   server:
-                    description: "host or host:port of the server. The value system queries the resolver of the prober's host, and the target can be the name. Default: $(target.address)."
+                    description: "host or host:port of the server. The value system queries the resolver of the prober's host; the target can then be the name to query. Default: $(target.address)."
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   tls:
@@ -556,7 +554,7 @@ spec:
                         nullable: true
                         type: string
                       clientCertificate:
-                        description: "The client certificate chain in PEM. It may also contain the key. As {secretRef: NAME}."
+                        description: "The client certificate chain in PEM. It may also contain the key. Write it as {secretRef: NAME}."
                         nullable: true
                         properties:
                           secretRef:
@@ -568,7 +566,7 @@ spec:
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       clientKey:
-                        description: "The client key in PEM, unless clientCertificate contains it. As {secretRef: NAME}."
+                        description: "The client key in PEM, unless clientCertificate contains it. Write it as {secretRef: NAME}."
                         nullable: true
                         properties:
                           secretRef:
@@ -599,7 +597,7 @@ spec:
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                       requireStaple:
-                        description: "The server must staple a valid OCSP response: about this certificate, signed by its issuer, and current. A stapled response with the status revoked is bad in any case. Default: false."
+                        description: "The server must staple a valid OCSP response: about this certificate, signed by its issuer, and current. A stapled response with the status revoked is bad even without this setting. Default: false."
                         nullable: true
                         type: boolean
                       serverName:
@@ -647,29 +645,29 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               drill:
-                description: What a drill of this probe, and the review of a change, count as a gap.
+                description: "Defines what drills and change reviews count as a gap: a failure that would not page."
                 nullable: true
                 properties:
                   accept:
                     additionalProperties:
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
-                    description: "Gaps that do not fail a drill: the name of a mode, such as one_zone, and your reason. Entries: at most 32."
+                    description: "Gaps that do not fail a drill. Each key is a failure mode, such as one_zone, and its value is your reason. Entries: at most 32."
                     nullable: true
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   pageWithin:
-                    description: "A page that comes later after the start of a failure is a gap. Range: 1s to 365d. Default: 1h."
+                    description: "A failure that takes longer than this to page is a gap. Range: 1s to 365d. Default: 1h."
                     nullable: true
                     type: string
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               extraRuns:
-                description: "Time between the extra runs that a check makes while it is new or fails, if its interval is longer; 0s switches them off. They need a request that secondLook may repeat. Range: 0s to 1d. Default: 30s."
+                description: "Time between extra runs; 0s disables them. A check with a longer interval makes extra runs while it is new or failing, but only if secondLook allows repeating its request. Range: 0s to 1d. Default: 30s."
                 nullable: true
                 type: string
               failOn:
-                description: "Oddities that make a run bad, such as tls-old-cipher, or any. Other oddities only appear in the facts of the run. Items: at most 128."
+                description: "Warnings (oddities) that make a run bad, such as tls-old-cipher; the value any selects all of them. Other oddities are only reported with the run. Items: at most 128."
                 items:
                   nullable: true
                   type: string
@@ -732,7 +730,7 @@ spec:
                         nullable: true
                         type: string
                       clientCertificate:
-                        description: "The client certificate chain in PEM. It may also contain the key. As {secretRef: NAME}."
+                        description: "The client certificate chain in PEM. It may also contain the key. Write it as {secretRef: NAME}."
                         nullable: true
                         properties:
                           secretRef:
@@ -744,7 +742,7 @@ spec:
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       clientKey:
-                        description: "The client key in PEM, unless clientCertificate contains it. As {secretRef: NAME}."
+                        description: "The client key in PEM, unless clientCertificate contains it. Write it as {secretRef: NAME}."
                         nullable: true
                         properties:
                           secretRef:
@@ -775,7 +773,7 @@ spec:
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                       requireStaple:
-                        description: "The server must staple a valid OCSP response: about this certificate, signed by its issuer, and current. A stapled response with the status revoked is bad in any case. Default: false."
+                        description: "The server must staple a valid OCSP response: about this certificate, signed by its issuer, and current. A stapled response with the status revoked is bad even without this setting. Default: false."
                         nullable: true
                         type: boolean
                       serverName:
@@ -813,7 +811,7 @@ spec:
                         nullable: true
                         properties:
                           password:
-                            description: "The password. As {secretRef: NAME}. Required."
+                            description: "The password. Write it as {secretRef: NAME}. Required."
                             nullable: true
                             properties:
                               secretRef:
@@ -838,7 +836,7 @@ spec:
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       bearer:
-                        description: "A bearer token. As {secretRef: NAME}."
+                        description: "A bearer token. Write it as {secretRef: NAME}."
                         nullable: true
                         properties:
                           secretRef:
@@ -865,7 +863,7 @@ spec:
                                 x-kubernetes-preserve-unknown-fields: true
                             x-kubernetes-preserve-unknown-fields: true
                           clientSecret:
-                            description: "The client's secret. As {secretRef: NAME}. Required."
+                            description: "The client's secret. Write it as {secretRef: NAME}. Required."
                             nullable: true
                             properties:
                               secretRef:
@@ -918,7 +916,7 @@ spec:
                         x-kubernetes-preserve-unknown-fields: true
                     x-kubernetes-preserve-unknown-fields: true
                   bodyFile:
-                    description: "A file in the prober's secrets directory, whose content is sent without a final line break, as all secrets are. As {secretRef: NAME}."
+                    description: "A file in the prober's secrets directory to send as the body. As with all secrets, a final line break is removed. Write it as {secretRef: NAME}."
                     nullable: true
                     properties:
                       secretRef:
@@ -937,7 +935,7 @@ spec:
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   excerpt:
-                    description: "Report the start of the body that comes with an unexpected status of 400 or more. Notifications show it. Default: true."
+                    description: "If the status is unexpected and 400 or more, report the start of the body. Notifications show this excerpt. Default: true."
                     nullable: true
                     type: boolean
                   expect:
@@ -973,14 +971,14 @@ spec:
                               x-kubernetes-preserve-unknown-fields: true
                             count:
                               description: >-
-                                How many values the path must select. `$.items` selects one, and `$.items[*]`
-                                each item.
+                                How many values the path must select. `$.items` selects one value, the array;
+                                `$.items[*]` selects each of its items.
                               nullable: true
                               x-kubernetes-preserve-unknown-fields: true
                             equals:
                               description: >-
                                 The selected value must equal this value. Without jsonPath, the body must be
-                                this text, apart from space around it.
+                                this text, ignoring surrounding whitespace.
                               nullable: true
                               x-kubernetes-preserve-unknown-fields: true
                             exists:
@@ -1089,8 +1087,8 @@ spec:
                         x-kubernetes-preserve-unknown-fields: true
                       title:
                         description: >-
-                          The name of the site, or a list of which one is enough. The page must have it
-                          in its title, in any case, or anywhere exactly as written here.
+                          The name of the site, or a list of alternative names. The page must contain the
+                          name in its title (ignoring case), or anywhere else exactly as written.
                         items:
                           nullable: true
                           x-kubernetes-preserve-unknown-fields: true
@@ -1144,11 +1142,11 @@ spec:
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   maxBodyBytes:
-                    description: "Maximum size of the received body. A larger body is bad. With the default, a body that nothing reads may have 100MiB. Range: at most 100MiB. Default: 1MiB."
+                    description: "Maximum size of the received body. A larger body is bad. With the default, a body may have up to 100MiB if no assertion or capture reads it. Range: at most 100MiB. Default: 1MiB."
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   maxDecompressedBytes:
-                    description: "Maximum size of the decoded body. A larger body is bad. With the default, a body that nothing reads may be larger. Range: at most 100MiB. Default: 10MiB."
+                    description: "Maximum size of the decoded body. A larger body is bad. The default limit applies only if an assertion or a capture reads the body. Range: at most 100MiB. Default: 10MiB."
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   method:
@@ -1160,7 +1158,7 @@ spec:
                     nullable: true
                     properties:
                       password:
-                        description: "The password at the proxy. As {secretRef: NAME}."
+                        description: "The password at the proxy. Write it as {secretRef: NAME}."
                         nullable: true
                         properties:
                           secretRef:
@@ -1195,7 +1193,7 @@ spec:
                               nullable: true
                               properties:
                                 password:
-                                  description: "The password. As {secretRef: NAME}. Required."
+                                  description: "The password. Write it as {secretRef: NAME}. Required."
                                   nullable: true
                                   properties:
                                     secretRef:
@@ -1220,7 +1218,7 @@ spec:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                             bearer:
-                              description: "A bearer token. As {secretRef: NAME}."
+                              description: "A bearer token. Write it as {secretRef: NAME}."
                               nullable: true
                               properties:
                                 secretRef:
@@ -1247,7 +1245,7 @@ spec:
                                       x-kubernetes-preserve-unknown-fields: true
                                   x-kubernetes-preserve-unknown-fields: true
                                 clientSecret:
-                                  description: "The client's secret. As {secretRef: NAME}. Required."
+                                  description: "The client's secret. Write it as {secretRef: NAME}. Required."
                                   nullable: true
                                   properties:
                                     secretRef:
@@ -1300,7 +1298,7 @@ spec:
                               x-kubernetes-preserve-unknown-fields: true
                           x-kubernetes-preserve-unknown-fields: true
                         bodyFile:
-                          description: "A file in the prober's secrets directory, whose content is sent without a final line break, as all secrets are. As {secretRef: NAME}."
+                          description: "A file in the prober's secrets directory to send as the body. As with all secrets, a final line break is removed. Write it as {secretRef: NAME}."
                           nullable: true
                           properties:
                             secretRef:
@@ -1370,14 +1368,14 @@ spec:
                                     x-kubernetes-preserve-unknown-fields: true
                                   count:
                                     description: >-
-                                      How many values the path must select. `$.items` selects one, and `$.items[*]`
-                                      each item.
+                                      How many values the path must select. `$.items` selects one value, the array;
+                                      `$.items[*]` selects each of its items.
                                     nullable: true
                                     x-kubernetes-preserve-unknown-fields: true
                                   equals:
                                     description: >-
                                       The selected value must equal this value. Without jsonPath, the body must be
-                                      this text, apart from space around it.
+                                      this text, ignoring surrounding whitespace.
                                     nullable: true
                                     x-kubernetes-preserve-unknown-fields: true
                                   exists:
@@ -1486,8 +1484,8 @@ spec:
                               x-kubernetes-preserve-unknown-fields: true
                             title:
                               description: >-
-                                The name of the site, or a list of which one is enough. The page must have it
-                                in its title, in any case, or anywhere exactly as written here.
+                                The name of the site, or a list of alternative names. The page must contain the
+                                name in its title (ignoring case), or anywhere else exactly as written.
                               items:
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
@@ -1569,7 +1567,7 @@ spec:
                         nullable: true
                         type: string
                       clientCertificate:
-                        description: "The client certificate chain in PEM. It may also contain the key. As {secretRef: NAME}."
+                        description: "The client certificate chain in PEM. It may also contain the key. Write it as {secretRef: NAME}."
                         nullable: true
                         properties:
                           secretRef:
@@ -1581,7 +1579,7 @@ spec:
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       clientKey:
-                        description: "The client key in PEM, unless clientCertificate contains it. As {secretRef: NAME}."
+                        description: "The client key in PEM, unless clientCertificate contains it. Write it as {secretRef: NAME}."
                         nullable: true
                         properties:
                           secretRef:
@@ -1612,7 +1610,7 @@ spec:
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                       requireStaple:
-                        description: "The server must staple a valid OCSP response: about this certificate, signed by its issuer, and current. A stapled response with the status revoked is bad in any case. Default: false."
+                        description: "The server must staple a valid OCSP response: about this certificate, signed by its issuer, and current. A stapled response with the status revoked is bad even without this setting. Default: false."
                         nullable: true
                         type: boolean
                       serverName:
@@ -1630,7 +1628,7 @@ spec:
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   version:
-                    description: "auto is 2 if the server offers it by ALPN, otherwise 1.1. Without TLS, 2 is used by prior knowledge. 3 is QUIC straight to the target. Values: auto, 1.1, 2, 3. Default: auto."
+                    description: "HTTP version. auto uses HTTP/2 if the server offers it by ALPN, otherwise HTTP/1.1. Without TLS, 2 means HTTP/2 with prior knowledge. 3 connects directly with QUIC. Values: auto, 1.1, 2, 3. Default: auto."
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                 type: object
@@ -1798,7 +1796,7 @@ spec:
                   nullable: true
                   properties:
                     default:
-                      description: The value without `--set`.
+                      description: The value to use if `--set` gives none.
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                   type: object
@@ -1812,7 +1810,7 @@ spec:
                 nullable: true
                 properties:
                   count:
-                    description: "How many probers run the probe: a number, or all. Without count and zones, a probe that is not safe to repeat, such as a POST, runs on three at most. Range: 1 to 1000. Default: one in each zone, filled up to 3."
+                    description: "How many probers run the probe: a number, or all. Without count and zones, a probe that is not safe to repeat, such as a POST, runs on at most three probers. Range: 1 to 1000. Default: one in each zone, filled up to 3."
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   selector:
@@ -1834,7 +1832,7 @@ spec:
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   zones:
-                    description: "The zones that run the probe: their names, or all. Each gives one prober, and additional hosts fill up to three. A listed zone counts even if the probe has never worked there. Items: 1 to 16."
+                    description: "The zones that run the probe: their names, or all. The probe runs on one prober in each zone, and on additional hosts until it has three probers. A listed zone counts for the verdict even if the probe has never succeeded there. Items: 1 to 16."
                     items:
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
@@ -1867,7 +1865,7 @@ spec:
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   token:
-                    description: "The secret with the token in the job's URL. Each coordinator needs the file. As {secretRef: NAME}. Required."
+                    description: "The secret with the token in the job's URL. Each coordinator needs the file. Write it as {secretRef: NAME}. Required."
                     nullable: true
                     properties:
                       secretRef:
@@ -1902,7 +1900,7 @@ spec:
                 nullable: true
                 type: integer
               secondLook:
-                description: "What a prober does when the probe fails. With safe it looks for the cause, and repeats only requests that change nothing. With full it also repeats a POST or a dialogue. Values: safe, full, none. Default: safe."
+                description: "Which diagnostic requests a prober sends to find the cause of a failure. With safe, it repeats only requests that change nothing. With full, it also repeats a POST or a dialogue. Values: safe, full, none. Default: safe."
                 nullable: true
                 type: string
               slo:
@@ -1930,11 +1928,11 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               target:
-                description: "The target, if there is only one: a URL, host or host:port. Other fields can refer to it as $(target.address). A scheme, such as https:// or tcp://, selects the kind."
+                description: "The target, if there is only one: a URL, host or host:port. Other fields can refer to it as $(target.address). A scheme, such as https:// or tcp://, selects the kind of probe."
                 nullable: true
                 x-kubernetes-preserve-unknown-fields: true
               targets:
-                description: "Several targets, instead of target: a list, or a source. Each is a separate check."
+                description: "Several targets, instead of target: a list, or a source of service discovery. Each target is a separate check."
                 nullable: true
                 properties:
                   dnsSRV:
@@ -1995,7 +1993,7 @@ spec:
                             nullable: true
                             properties:
                               password:
-                                description: "The password. As {secretRef: NAME}. Required."
+                                description: "The password. Write it as {secretRef: NAME}. Required."
                                 nullable: true
                                 properties:
                                   secretRef:
@@ -2013,7 +2011,7 @@ spec:
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                           bearer:
-                            description: "A bearer token. As {secretRef: NAME}."
+                            description: "A bearer token. Write it as {secretRef: NAME}."
                             nullable: true
                             properties:
                               secretRef:
@@ -2085,7 +2083,7 @@ spec:
                         nullable: true
                         type: string
                       role:
-                        description: "With service, each port of each Service is a target, if it has the probe's protocol. With ingress, each host and path of each Ingress is a target, and with httproute, of each HTTPRoute. Values: service, ingress, httproute. Required."
+                        description: "The kind of object to discover. With service, each Service port that has the probe's protocol is a target. With ingress or httproute, each host and path of an Ingress or HTTPRoute is a target. Values: service, ingress, httproute. Required."
                         nullable: true
                         type: string
                       selector:
@@ -2093,7 +2091,7 @@ spec:
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                       token:
-                        description: "A bearer token for apiServer. As {secretRef: NAME}."
+                        description: "A bearer token for apiServer. Write it as {secretRef: NAME}."
                         nullable: true
                         properties:
                           secretRef:
@@ -2238,7 +2236,7 @@ spec:
                         nullable: true
                         type: string
                       clientCertificate:
-                        description: "The client certificate chain in PEM. It may also contain the key. As {secretRef: NAME}."
+                        description: "The client certificate chain in PEM. It may also contain the key. Write it as {secretRef: NAME}."
                         nullable: true
                         properties:
                           secretRef:
@@ -2250,7 +2248,7 @@ spec:
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       clientKey:
-                        description: "The client key in PEM, unless clientCertificate contains it. As {secretRef: NAME}."
+                        description: "The client key in PEM, unless clientCertificate contains it. Write it as {secretRef: NAME}."
                         nullable: true
                         properties:
                           secretRef:
@@ -2281,7 +2279,7 @@ spec:
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                       requireStaple:
-                        description: "The server must staple a valid OCSP response: about this certificate, signed by its issuer, and current. A stapled response with the status revoked is bad in any case. Default: false."
+                        description: "The server must staple a valid OCSP response: about this certificate, signed by its issuer, and current. A stapled response with the status revoked is bad even without this setting. Default: false."
                         nullable: true
                         type: boolean
                       serverName:
@@ -2297,11 +2295,11 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               timeout:
-                description: "A run that takes longer, with its retries, is bad. It is at most the interval, and so is its default. The default of a journey or a domain is 30s. Range: 1ms to 1d. Default: 10s."
+                description: "Time limit for a run, including its retries; a longer run is bad. The timeout cannot exceed the interval, and a shorter interval lowers the default. For a journey or a domain, the default is 30s. Range: 1ms to 1d. Default: 10s."
                 nullable: true
                 type: string
               tls:
-                description: "A certificate watch: completes a TLS handshake and checks the server's certificates."
+                description: "A certificate check: completes a TLS handshake and checks the server's certificates."
                 nullable: true
                 properties:
                   address:
@@ -2313,7 +2311,7 @@ spec:
                     nullable: true
                     type: string
                   clientCertificate:
-                    description: "The client certificate chain in PEM. It may also contain the key. As {secretRef: NAME}."
+                    description: "The client certificate chain in PEM. It may also contain the key. Write it as {secretRef: NAME}."
                     nullable: true
                     properties:
                       secretRef:
@@ -2325,7 +2323,7 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   clientKey:
-                    description: "The client key in PEM, unless clientCertificate contains it. As {secretRef: NAME}."
+                    description: "The client key in PEM, unless clientCertificate contains it. Write it as {secretRef: NAME}."
                     nullable: true
                     properties:
                       secretRef:
@@ -2356,7 +2354,7 @@ spec:
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   requireStaple:
-                    description: "The server must staple a valid OCSP response: about this certificate, signed by its issuer, and current. A stapled response with the status revoked is bad in any case. Default: false."
+                    description: "The server must staple a valid OCSP response: about this certificate, signed by its issuer, and current. A stapled response with the status revoked is bad even without this setting. Default: false."
                     nullable: true
                     type: boolean
                   serverName:
@@ -2413,7 +2411,7 @@ spec:
                     nullable: true
                     type: integer
                   quorum:
-                    description: "How many probers must report the check as down. It replaces the threshold of zones. Range: 1 to 100. Default: two zones, or half of them; in a single zone, 2 probers."
+                    description: "How many probers must report the check as down. If it is set, the verdict counts probers instead of zones. Range: 1 to 100. Default: two zones, or half of them; in a single zone, 2 probers."
                     nullable: true
                     type: integer
                   recoverAfter:
@@ -2521,7 +2519,7 @@ spec:
                         nullable: true
                         type: string
                       clientCertificate:
-                        description: "The client certificate chain in PEM. It may also contain the key. As {secretRef: NAME}."
+                        description: "The client certificate chain in PEM. It may also contain the key. Write it as {secretRef: NAME}."
                         nullable: true
                         properties:
                           secretRef:
@@ -2533,7 +2531,7 @@ spec:
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       clientKey:
-                        description: "The client key in PEM, unless clientCertificate contains it. As {secretRef: NAME}."
+                        description: "The client key in PEM, unless clientCertificate contains it. Write it as {secretRef: NAME}."
                         nullable: true
                         properties:
                           secretRef:
@@ -2564,7 +2562,7 @@ spec:
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                       requireStaple:
-                        description: "The server must staple a valid OCSP response: about this certificate, signed by its issuer, and current. A stapled response with the status revoked is bad in any case. Default: false."
+                        description: "The server must staple a valid OCSP response: about this certificate, signed by its issuer, and current. A stapled response with the status revoked is bad even without this setting. Default: false."
                         nullable: true
                         type: boolean
                       serverName:

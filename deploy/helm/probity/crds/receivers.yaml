@@ -61,7 +61,7 @@ spec:
                         nullable: true
                         properties:
                           password:
-                            description: "The password. As {secretRef: NAME}. Required."
+                            description: "The password. Write it as {secretRef: NAME}. Required."
                             nullable: true
                             properties:
                               secretRef:
@@ -79,7 +79,7 @@ spec:
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       bearer:
-                        description: "A bearer token. As {secretRef: NAME}."
+                        description: "A bearer token. Write it as {secretRef: NAME}."
                         nullable: true
                         properties:
                           secretRef:
@@ -97,7 +97,7 @@ spec:
                     nullable: true
                     properties:
                       password:
-                        description: "The password at the proxy. As {secretRef: NAME}."
+                        description: "The password at the proxy. Write it as {secretRef: NAME}."
                         nullable: true
                         properties:
                           secretRef:
@@ -123,7 +123,7 @@ spec:
                     nullable: true
                     properties:
                       ca:
-                        description: "Certificate authorities, in PEM. As {secretRef: NAME}."
+                        description: "Certificate authorities, in PEM. Write it as {secretRef: NAME}."
                         nullable: true
                         properties:
                           secretRef:
@@ -135,7 +135,7 @@ spec:
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       clientCertificate:
-                        description: "The client certificate chain, in PEM. As {secretRef: NAME}."
+                        description: "The client certificate chain, in PEM. Write it as {secretRef: NAME}."
                         nullable: true
                         properties:
                           secretRef:
@@ -147,7 +147,7 @@ spec:
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       clientKey:
-                        description: "The client key in PEM, unless clientCertificate contains it. As {secretRef: NAME}."
+                        description: "The client key in PEM, unless clientCertificate contains it. Write it as {secretRef: NAME}."
                         nullable: true
                         properties:
                           secretRef:
@@ -186,7 +186,7 @@ spec:
                         nullable: true
                         properties:
                           password:
-                            description: "The password. As {secretRef: NAME}. Required."
+                            description: "The password. Write it as {secretRef: NAME}. Required."
                             nullable: true
                             properties:
                               secretRef:
@@ -204,7 +204,7 @@ spec:
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       oauth2:
-                        description: A login with an OAuth 2 token (XOAUTH2), as Microsoft 365 and Gmail want.
+                        description: A login with an OAuth 2 token (XOAUTH2), as Microsoft 365 and Gmail expect.
                         nullable: true
                         properties:
                           clientId:
@@ -212,7 +212,7 @@ spec:
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                           clientSecret:
-                            description: "The client's secret. As {secretRef: NAME}. Required."
+                            description: "The client's secret. Write it as {secretRef: NAME}. Required."
                             nullable: true
                             properties:
                               secretRef:
@@ -224,7 +224,7 @@ spec:
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                           refreshToken:
-                            description: "A user's refresh token. Without it, the client asks for a token in its own name. As {secretRef: NAME}."
+                            description: "A user's refresh token. Without it, the client asks for a token in its own name. Write it as {secretRef: NAME}."
                             nullable: true
                             properties:
                               secretRef:
@@ -259,7 +259,7 @@ spec:
                     nullable: true
                     properties:
                       messages:
-                        description: "The most messages in one period. Additional alerts wait, and share digests. Range: 4 to 100000. Required."
+                        description: "Maximum number of messages in one period. Additional alerts wait, and are combined into digests. Range: 4 to 100000. Required."
                         nullable: true
                         type: integer
                       per:
@@ -269,7 +269,7 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   ca:
-                    description: "Certificate authorities in PEM, in addition to those of the host. As {secretRef: NAME}."
+                    description: "Certificate authorities in PEM, in addition to those of the host. Write it as {secretRef: NAME}."
                     nullable: true
                     properties:
                       secretRef:
@@ -312,7 +312,7 @@ spec:
                 nullable: true
                 properties:
                   apiKey:
-                    description: "The API key of the integration. As {secretRef: NAME}. Required."
+                    description: "The API key of the integration. Write it as {secretRef: NAME}. Required."
                     nullable: true
                     properties:
                       secretRef:
@@ -328,7 +328,7 @@ spec:
                     nullable: true
                     properties:
                       password:
-                        description: "The password at the proxy. As {secretRef: NAME}."
+                        description: "The password at the proxy. Write it as {secretRef: NAME}."
                         nullable: true
                         properties:
                           secretRef:
@@ -354,7 +354,7 @@ spec:
                     nullable: true
                     type: string
                   webhookSecret:
-                    description: "With this secret, acknowledgements in Opsgenie come back to Probity. As {secretRef: NAME}."
+                    description: "With this secret, acknowledgements in Opsgenie come back to Probity. Write it as {secretRef: NAME}."
                     nullable: true
                     properties:
                       secretRef:
@@ -372,7 +372,7 @@ spec:
                 nullable: true
                 properties:
                   apiKey:
-                    description: "A read-only key of the REST API. Probity needs it for an acknowledgement whose webhook has no incident_key. As {secretRef: NAME}."
+                    description: "A read-only key of the REST API. Probity needs it for an acknowledgement whose webhook has no incident_key. Write it as {secretRef: NAME}."
                     nullable: true
                     properties:
                       secretRef:
@@ -384,7 +384,7 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   apiUrl:
-                    description: The URL of the REST API. By default, it is that of the region of url.
+                    description: The URL of the REST API. By default, the API in the same region as url.
                     nullable: true
                     type: string
                   proxy:
@@ -392,7 +392,7 @@ spec:
                     nullable: true
                     properties:
                       password:
-                        description: "The password at the proxy. As {secretRef: NAME}."
+                        description: "The password at the proxy. Write it as {secretRef: NAME}."
                         nullable: true
                         properties:
                           secretRef:
@@ -414,7 +414,7 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   routingKey:
-                    description: "The integration key of the service. As {secretRef: NAME}. Required."
+                    description: "The integration key of the service. Write it as {secretRef: NAME}. Required."
                     nullable: true
                     properties:
                       secretRef:
@@ -430,7 +430,7 @@ spec:
                     nullable: true
                     type: string
                   webhookSecret:
-                    description: "With this secret, acknowledgements in PagerDuty come back to Probity. As {secretRef: NAME}."
+                    description: "With this secret, acknowledgements in PagerDuty come back to Probity. Write it as {secretRef: NAME}."
                     nullable: true
                     properties:
                       secretRef:
@@ -452,7 +452,7 @@ spec:
                     nullable: true
                     properties:
                       messages:
-                        description: "The most messages in one period. Additional alerts wait, and share digests. Range: 4 to 100000. Required."
+                        description: "Maximum number of messages in one period. Additional alerts wait, and are combined into digests. Range: 4 to 100000. Required."
                         nullable: true
                         type: integer
                       per:
@@ -466,7 +466,7 @@ spec:
                     nullable: true
                     properties:
                       password:
-                        description: "The password at the proxy. As {secretRef: NAME}."
+                        description: "The password at the proxy. Write it as {secretRef: NAME}."
                         nullable: true
                         properties:
                           secretRef:
@@ -488,7 +488,7 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   url:
-                    description: "The URL of the webhook. As {secretRef: NAME}. Required."
+                    description: "The URL of the webhook. Write it as {secretRef: NAME}. Required."
                     nullable: true
                     properties:
                       secretRef:
@@ -510,7 +510,7 @@ spec:
                     nullable: true
                     properties:
                       messages:
-                        description: "The most messages in one period. Additional alerts wait, and share digests. Range: 4 to 100000. Required."
+                        description: "Maximum number of messages in one period. Additional alerts wait, and are combined into digests. Range: 4 to 100000. Required."
                         nullable: true
                         type: integer
                       per:
@@ -524,7 +524,7 @@ spec:
                     nullable: true
                     properties:
                       password:
-                        description: "The password at the proxy. As {secretRef: NAME}."
+                        description: "The password at the proxy. Write it as {secretRef: NAME}."
                         nullable: true
                         properties:
                           secretRef:
@@ -546,7 +546,7 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   url:
-                    description: "The URL of the webhook. As {secretRef: NAME}. Required."
+                    description: "The URL of the webhook. Write it as {secretRef: NAME}. Required."
                     nullable: true
                     properties:
                       secretRef:
@@ -594,7 +594,7 @@ spec:
                         nullable: true
                         properties:
                           password:
-                            description: "The password. As {secretRef: NAME}. Required."
+                            description: "The password. Write it as {secretRef: NAME}. Required."
                             nullable: true
                             properties:
                               secretRef:
@@ -612,7 +612,7 @@ spec:
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       bearer:
-                        description: "A bearer token. As {secretRef: NAME}."
+                        description: "A bearer token. Write it as {secretRef: NAME}."
                         nullable: true
                         properties:
                           secretRef:
@@ -648,7 +648,7 @@ spec:
                     nullable: true
                     properties:
                       messages:
-                        description: "The most messages in one period. Additional alerts wait, and share digests. Range: 4 to 100000. Required."
+                        description: "Maximum number of messages in one period. Additional alerts wait, and are combined into digests. Range: 4 to 100000. Required."
                         nullable: true
                         type: integer
                       per:
@@ -658,7 +658,7 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   format:
-                    description: "A chat service. Its own body and budget replace the CloudEvent. Values: slack-workflow, discord, google-chat, telegram, ntfy, pushover, gotify, mattermost, matrix."
+                    description: "A chat service. The webhook then sends that service's format instead of a CloudEvent, and uses that service's rate limit (budget). Values: slack-workflow, discord, google-chat, telegram, ntfy, pushover, gotify, mattermost, matrix."
                     nullable: true
                     type: string
                   headers:
@@ -677,7 +677,7 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   hmac:
-                    description: "Signs each request as in Standard Webhooks. As {secretRef: NAME}."
+                    description: "Signs each request as in Standard Webhooks. Write it as {secretRef: NAME}."
                     nullable: true
                     properties:
                       secretRef:
@@ -693,7 +693,7 @@ spec:
                     nullable: true
                     properties:
                       password:
-                        description: "The password at the proxy. As {secretRef: NAME}."
+                        description: "The password at the proxy. Write it as {secretRef: NAME}."
                         nullable: true
                         properties:
                           secretRef:
@@ -719,7 +719,7 @@ spec:
                     nullable: true
                     properties:
                       ca:
-                        description: "Certificate authorities, in PEM. As {secretRef: NAME}."
+                        description: "Certificate authorities, in PEM. Write it as {secretRef: NAME}."
                         nullable: true
                         properties:
                           secretRef:
@@ -731,7 +731,7 @@ spec:
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       clientCertificate:
-                        description: "The client certificate chain, in PEM. As {secretRef: NAME}."
+                        description: "The client certificate chain, in PEM. Write it as {secretRef: NAME}."
                         nullable: true
                         properties:
                           secretRef:
@@ -743,7 +743,7 @@ spec:
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       clientKey:
-                        description: "The client key in PEM, unless clientCertificate contains it. As {secretRef: NAME}."
+                        description: "The client key in PEM, unless clientCertificate contains it. Write it as {secretRef: NAME}."
                         nullable: true
                         properties:
                           secretRef:
@@ -757,7 +757,7 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   token:
-                    description: "Short for auth.bearer. As {secretRef: NAME}."
+                    description: "Short for auth.bearer. Write it as {secretRef: NAME}."
                     nullable: true
                     properties:
                       secretRef:

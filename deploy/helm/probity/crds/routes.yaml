@@ -56,7 +56,7 @@ spec:
                   nullable: true
                   properties:
                     after:
-                      description: "The time since the route got the incident's first alert. Range: 1s to 30d. Required."
+                      description: "When to escalate, counted from when the route got the incident's first alert. Range: 1s to 30d. Required."
                       nullable: true
                       type: string
                     receivers:
@@ -71,7 +71,7 @@ spec:
                 nullable: true
                 x-kubernetes-preserve-unknown-fields: true
               groupBy:
-                description: "One message for the incidents that share these labels; [probe] gives one for each probe. Without it, each incident has its own message. Alertmanager, and a webhook without a budget, always get single alerts. Items: 1 to 10."
+                description: "Groups incidents with the same values of these labels into one message; [probe] gives one message per probe. Without it, each incident has its own message. Alertmanager, and a webhook without a budget, always get single alerts. Items: 1 to 10."
                 items:
                   nullable: true
                   x-kubernetes-preserve-unknown-fields: true
@@ -83,8 +83,8 @@ spec:
                 type: string
               hours:
                 description: >-
-                  When the route is open. At other times its alerts wait, except for an urgent
-                  alert that no other receiver takes.
+                  The hours in which the route is open, and delivers alerts. At other times its
+                  alerts wait, except for an urgent alert that no other receiver gets.
                 nullable: true
                 properties:
                   days:
@@ -104,8 +104,8 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                   until:
                     description: >-
-                      When the route closes. A time that is not after from is on the next day.
-                      Without it, at midnight.
+                      When the route closes. If this time is not later than `from`, it is on the next
+                      day. Without it, at midnight.
                     nullable: true
                     type: string
                 type: object
@@ -126,7 +126,7 @@ spec:
                 nullable: true
                 x-kubernetes-preserve-unknown-fields: true
               repeatEvery:
-                description: "Time between reminders, until a user acknowledges the incident. Without it, there are none. Range: 1s to 30d."
+                description: "Time between reminders, until a user acknowledges the incident. By default, no reminders are sent. Range: 1s to 30d."
                 nullable: true
                 type: string
             type: object

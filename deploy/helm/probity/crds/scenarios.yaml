@@ -100,7 +100,7 @@ spec:
                 nullable: true
                 x-kubernetes-preserve-unknown-fields: true
               alertSources:
-                description: "Other systems, whose alerts the conditions and expectations name as SOURCE/ALERTNAME. Items: at most 4."
+                description: "External alerting systems. Conditions and expectations refer to their alerts as SOURCE/ALERTNAME. Items: at most 4."
                 items:
                   nullable: true
                   properties:
@@ -117,7 +117,7 @@ spec:
                               nullable: true
                               properties:
                                 password:
-                                  description: "The password. As {secretRef: NAME}. Required."
+                                  description: "The password. Write it as {secretRef: NAME}. Required."
                                   nullable: true
                                   properties:
                                     secretRef:
@@ -135,7 +135,7 @@ spec:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                             bearer:
-                              description: "A bearer token. As {secretRef: NAME}."
+                              description: "A bearer token. Write it as {secretRef: NAME}."
                               nullable: true
                               properties:
                                 secretRef:
@@ -153,7 +153,7 @@ spec:
                           nullable: true
                           properties:
                             password:
-                              description: "The password at the proxy. As {secretRef: NAME}."
+                              description: "The password at the proxy. Write it as {secretRef: NAME}."
                               nullable: true
                               properties:
                                 secretRef:
@@ -179,7 +179,7 @@ spec:
                           nullable: true
                           properties:
                             ca:
-                              description: "Certificate authorities, in PEM. As {secretRef: NAME}."
+                              description: "Certificate authorities, in PEM. Write it as {secretRef: NAME}."
                               nullable: true
                               properties:
                                 secretRef:
@@ -191,7 +191,7 @@ spec:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                             clientCertificate:
-                              description: "The client certificate chain, in PEM. As {secretRef: NAME}."
+                              description: "The client certificate chain, in PEM. Write it as {secretRef: NAME}."
                               nullable: true
                               properties:
                                 secretRef:
@@ -203,7 +203,7 @@ spec:
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                             clientKey:
-                              description: "The client key in PEM, unless clientCertificate contains it. As {secretRef: NAME}."
+                              description: "The client key in PEM, unless clientCertificate contains it. Write it as {secretRef: NAME}."
                               nullable: true
                               properties:
                                 secretRef:
@@ -263,19 +263,21 @@ spec:
                       nullable: true
                       type: string
                     firesWithin:
-                      description: Each routed receiver must accept the alert within this time of the injection.
+                      description: >-
+                        The alert must be delivered to each routed receiver within this time of the
+                        injection.
                       nullable: true
                       type: string
                     maxErrors:
-                      description: "With verdict: up or outageAtMost: the maximum error rate during a fault."
+                      description: "With `verdict: up` or outageAtMost: the maximum error rate during a fault."
                       nullable: true
                       type: string
                     movesWithin:
-                      description: "Another host or pod must take its role within this time of the injection, and keep it until the undo. Range: 100ms to 1d."
+                      description: "Another host or pod must take over the target's role, such as primary, within this time of the injection, and keep it until the undo. Range: 100ms to 1d."
                       nullable: true
                       type: string
                     outageAtMost:
-                      description: "Instead of verdict: the probe may be down for this long in a step, and must be back while the fault is active. After this time, its pages are real. Range: 100ms to 1d."
+                      description: "Instead of verdict: the probe may be down for this long in a step, and must recover while the fault is active. After this time, its pages are delivered as in a real outage. Range: 100ms to 1d."
                       nullable: true
                       type: string
                     probe:
@@ -299,22 +301,22 @@ spec:
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     step:
-                      description: "The step that this is expected of. Without it: of each step."
+                      description: The step to which the expectation applies. By default, it applies to each step.
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     survives:
-                      description: "With verdict: any, the steps in which all runs must be good. Items: at most 100."
+                      description: "With `verdict: any`: the steps in which all runs must be good. Items: at most 100."
                       items:
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     target:
-                      description: One of the names in targets, which has whereUp.
+                      description: "For movesWithin: the name of an entry in targets that has whereUp."
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     verdict:
-                      description: "The verdict that the probe must have. any explores: each fault ends once the probe is down, or has been good for the time in within. Values: up, down, unknown, any."
+                      description: "The verdict that the probe must have. The value any is for exploring: each fault ends once the probe is down, or has been good for the duration in `within`. Values: up, down, unknown, any."
                       nullable: true
                       type: string
                     within:
@@ -326,7 +328,7 @@ spec:
                 nullable: true
                 x-kubernetes-preserve-unknown-fields: true
               load:
-                description: "Commands that run from before the first fault until the last one is evaluated. The end of one stops nothing else. Items: at most 20."
+                description: "Commands that generate load, from before the first fault until the last fault is evaluated. If a command ends early, the game day continues. Items: at most 20."
                 items:
                   nullable: true
                   properties:
@@ -335,7 +337,7 @@ spec:
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     run:
-                      description: "A program and its arguments, allowed like those of a step. It gets SIGTERM at the end. Items: 1 to 100. Required."
+                      description: "A program and its arguments. The prober must allow them in faults.commands. The process gets SIGTERM at the end. Items: 1 to 100. Required."
                       items:
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
@@ -397,7 +399,7 @@ spec:
                 nullable: true
                 properties:
                   budgetLeft:
-                    description: "A run is skipped if an SLO of the scenario's probes has less of its error budget left. Default: 25%."
+                    description: "A scheduled game day is skipped if an SLO of the scenario's probes has less than this much of its error budget left. Default: 25%."
                     nullable: true
                     type: string
                   cron:
@@ -405,7 +407,7 @@ spec:
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   startWithin:
-                    description: "A run is skipped if the cluster cannot start it within this time. Range: 30s to 1d. Default: 10m."
+                    description: "A scheduled game day is skipped if the cluster cannot start it within this time. Range: 30s to 1d. Default: 10m."
                     nullable: true
                     type: string
                   timeZone:
@@ -415,7 +417,7 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               steadyState:
-                description: "Conditions that must hold before the first step. All but those about a budget must hold again after the last. Items: at most 100."
+                description: "Conditions that must hold before the first step. Except for conditions on a budget, they must hold again after the last step. Items: at most 100."
                 items:
                   nullable: true
                   properties:
@@ -485,14 +487,14 @@ spec:
                       nullable: true
                       type: string
                     check:
-                      description: "A program and its arguments, allowed like those of run. Any exit code but 0 fails the game day, and the report shows the last lines of the output. Items: 1 to 100."
+                      description: "A program and its arguments. The prober must allow them in faults.commands. Any exit code but 0 fails the game day, and the report shows the last lines of the output. Items: 1 to 100."
                       items:
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     dependency:
-                      description: "With verdict: any, the name that the report gives to what the step disturbs."
+                      description: "With `verdict: any`: the name of the dependency that the step disturbs, for the report."
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     fault:
@@ -521,7 +523,7 @@ spec:
                             nullable: true
                             type: string
                           dependency:
-                            description: "With verdict: any, the name that the report gives to what the step disturbs."
+                            description: "With `verdict: any`: the name of the dependency that the step disturbs, for the report."
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                           fault:
@@ -559,7 +561,7 @@ spec:
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                           undo:
-                            description: "The least reliable undo class that the step accepts. Values: automatic, supervised, permanent. Default: supervised."
+                            description: "The riskiest kind of undo that the step accepts. An automatic fault ends even if Probity is killed, a supervised fault must be undone by Probity, and a permanent fault cannot be undone. Values: automatic, supervised, permanent. Default: supervised."
                             nullable: true
                             type: string
                           undoBy:
@@ -608,11 +610,11 @@ spec:
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     timeout:
-                      description: "A check that takes longer is stopped, and is unknown. Range: 1s to 1d. Default: 1m."
+                      description: "Time limit for the command in check. If the command takes longer, it is stopped, and its result is unknown. Range: 1s to 1d. Default: 1m."
                       nullable: true
                       type: string
                     undo:
-                      description: "The least reliable undo class that the step accepts. Values: automatic, supervised, permanent. Default: supervised."
+                      description: "The riskiest kind of undo that the step accepts. An automatic fault ends even if Probity is killed, a supervised fault must be undone by Probity, and a permanent fault cannot be undone. Values: automatic, supervised, permanent. Default: supervised."
                       nullable: true
                       type: string
                     undoBy:
@@ -650,7 +652,7 @@ spec:
                       nullable: true
                       type: integer
                     mayFail:
-                      description: "The probes that watch a chosen host or pod itself may fail, until 1m after the undo. Their alerts then follow notifications, and are not unexpected. Default: false."
+                      description: "Allows the probes of a chosen host or pod to fail, until 1m after the undo. spec.notifications then applies to their alerts, which do not count as unexpected pages. Default: false."
                       nullable: true
                       type: boolean
                     percent:

@@ -39,7 +39,7 @@ spec:
             nullable: true
             properties:
               description:
-                description: What the service does, for people.
+                description: A description of the service.
                 nullable: true
                 x-kubernetes-preserve-unknown-fields: true
             type: object

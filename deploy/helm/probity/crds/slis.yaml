@@ -39,7 +39,7 @@ spec:
             nullable: true
             properties:
               description:
-                description: What the indicator means, for people.
+                description: A description of the indicator.
                 nullable: true
                 x-kubernetes-preserve-unknown-fields: true
               ratioMetric:
@@ -89,7 +89,7 @@ spec:
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                           type:
-                            description: "Prometheus, or probity for the runs of a probe, in upper or lower case. Default: Prometheus, beside metricSourceRef."
+                            description: "The type of the source: Prometheus, or probity for the runs of a probe. Case is ignored. Default: Prometheus, if metricSourceRef is set."
                             nullable: true
                             type: string
                         type: object
@@ -157,7 +157,7 @@ spec:
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                           type:
-                            description: "Prometheus, or probity for the runs of a probe, in upper or lower case. Default: Prometheus, beside metricSourceRef."
+                            description: "The type of the source: Prometheus, or probity for the runs of a probe. Case is ignored. Default: Prometheus, if metricSourceRef is set."
                             nullable: true
                             type: string
                         type: object
@@ -207,7 +207,7 @@ spec:
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                           type:
-                            description: "Prometheus, or probity for the runs of a probe, in upper or lower case. Default: Prometheus, beside metricSourceRef."
+                            description: "The type of the source: Prometheus, or probity for the runs of a probe. Case is ignored. Default: Prometheus, if metricSourceRef is set."
                             nullable: true
                             type: string
                         type: object
@@ -269,7 +269,7 @@ spec:
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
                           type:
-                            description: "Prometheus, or probity for the runs of a probe, in upper or lower case. Default: Prometheus, beside metricSourceRef."
+                            description: "The type of the source: Prometheus, or probity for the runs of a probe. Case is ignored. Default: Prometheus, if metricSourceRef is set."
                             nullable: true
                             type: string
                         type: object
@@ -321,7 +321,7 @@ spec:
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       type:
-                        description: "Prometheus, or probity for the runs of a probe, in upper or lower case. Default: Prometheus, beside metricSourceRef."
+                        description: "The type of the source: Prometheus, or probity for the runs of a probe. Case is ignored. Default: Prometheus, if metricSourceRef is set."
                         nullable: true
                         type: string
                     type: object

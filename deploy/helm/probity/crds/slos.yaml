@@ -75,15 +75,15 @@ spec:
                       nullable: true
                       properties:
                         annotations:
-                          description: They are only stored.
+                          description: Accepted and stored, but without effect.
                           nullable: true
                           x-kubernetes-preserve-unknown-fields: true
                         displayName:
-                          description: A name for people. It is only stored.
+                          description: A display name. It is stored, but has no effect.
                           nullable: true
                           x-kubernetes-preserve-unknown-fields: true
                         labels:
-                          description: They are only stored.
+                          description: Accepted and stored, but without effect.
                           nullable: true
                           x-kubernetes-preserve-unknown-fields: true
                         name:
@@ -105,7 +105,7 @@ spec:
                           nullable: true
                           type: boolean
                         alertWhenResolved:
-                          description: "Receivers always learn of the end of an alert, so false gets a warning. Default: true."
+                          description: "Receivers are always notified when an alert resolves, so false only causes a warning. Default: true."
                           nullable: true
                           type: boolean
                         conditions:
@@ -126,7 +126,7 @@ spec:
                                 nullable: true
                                 type: string
                               metadata:
-                                description: OpenSLO's metadata of the condition. It is only stored.
+                                description: OpenSLO's metadata of the condition. It is stored, but has no effect.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                               spec:
@@ -160,7 +160,7 @@ spec:
                                     type: object
                                     x-kubernetes-preserve-unknown-fields: true
                                   description:
-                                    description: What the condition means, for people.
+                                    description: A description of the condition.
                                     nullable: true
                                     x-kubernetes-preserve-unknown-fields: true
                                   severity:
@@ -174,11 +174,11 @@ spec:
                           nullable: true
                           x-kubernetes-preserve-unknown-fields: true
                         description:
-                          description: What the policy is for, for people.
+                          description: A description of the policy.
                           nullable: true
                           x-kubernetes-preserve-unknown-fields: true
                         notificationTargets:
-                          description: "For whom the alerts are meant. Each target becomes the label notify_TARGET with the value true, which routes can match. Items: at most 16. Exactly one of targetRef, spec."
+                          description: "The intended recipients of the alerts. Each target becomes the label notify_TARGET with the value true, which routes can match. Items: at most 16. Exactly one of targetRef, spec."
                           items:
                             nullable: true
                             properties:
@@ -191,7 +191,7 @@ spec:
                                 nullable: true
                                 type: string
                               metadata:
-                                description: OpenSLO's metadata of the target. It is only stored.
+                                description: OpenSLO's metadata of the target. It is stored, but has no effect.
                                 nullable: true
                                 x-kubernetes-preserve-unknown-fields: true
                               spec:
@@ -199,14 +199,14 @@ spec:
                                 nullable: true
                                 properties:
                                   description:
-                                    description: Who is notified, for people.
+                                    description: A description of the notification target.
                                     nullable: true
                                     x-kubernetes-preserve-unknown-fields: true
                                   target:
                                     description: >-
                                       A word such as slack. Alerts get the label notify_slack with the value true,
-                                      which routes can match. In the label, _ stands for each character that is not a
-                                      letter or a digit. Required.
+                                      which routes can match. In the label's name, _ replaces each character that is not
+                                      a letter or a digit. Required.
                                     nullable: true
                                     x-kubernetes-preserve-unknown-fields: true
                                 type: object
@@ -226,11 +226,11 @@ spec:
                 nullable: true
                 x-kubernetes-preserve-unknown-fields: true
               budgetingMethod:
-                description: "Occurrences divides good events by all events, and Timeslices good slices of time by all slices. RatioTimeslices takes the mean of the slices' ratios. Values: Occurrences, Timeslices, RatioTimeslices. Default: Occurrences."
+                description: "Occurrences divides good events by all events. Timeslices divides good time slices by all slices. RatioTimeslices takes the mean of the slices' ratios. Values: Occurrences, Timeslices, RatioTimeslices. Default: Occurrences."
                 nullable: true
                 type: string
               description:
-                description: What the objective means, for people.
+                description: A description of the objective.
                 nullable: true
                 x-kubernetes-preserve-unknown-fields: true
               indicator:
@@ -246,7 +246,7 @@ spec:
                     nullable: true
                     type: string
                   metadata:
-                    description: OpenSLO's metadata of the indicator. It is only stored.
+                    description: OpenSLO's metadata of the indicator. It is stored, but has no effect.
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   spec:
@@ -254,7 +254,7 @@ spec:
                     nullable: true
                     properties:
                       description:
-                        description: What the indicator means, for people.
+                        description: A description of the indicator.
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
                       ratioMetric:
@@ -304,7 +304,7 @@ spec:
                                     type: object
                                     x-kubernetes-preserve-unknown-fields: true
                                   type:
-                                    description: "Prometheus, or probity for the runs of a probe, in upper or lower case. Default: Prometheus, beside metricSourceRef."
+                                    description: "The type of the source: Prometheus, or probity for the runs of a probe. Case is ignored. Default: Prometheus, if metricSourceRef is set."
                                     nullable: true
                                     type: string
                                 type: object
@@ -372,7 +372,7 @@ spec:
                                     type: object
                                     x-kubernetes-preserve-unknown-fields: true
                                   type:
-                                    description: "Prometheus, or probity for the runs of a probe, in upper or lower case. Default: Prometheus, beside metricSourceRef."
+                                    description: "The type of the source: Prometheus, or probity for the runs of a probe. Case is ignored. Default: Prometheus, if metricSourceRef is set."
                                     nullable: true
                                     type: string
                                 type: object
@@ -422,7 +422,7 @@ spec:
                                     type: object
                                     x-kubernetes-preserve-unknown-fields: true
                                   type:
-                                    description: "Prometheus, or probity for the runs of a probe, in upper or lower case. Default: Prometheus, beside metricSourceRef."
+                                    description: "The type of the source: Prometheus, or probity for the runs of a probe. Case is ignored. Default: Prometheus, if metricSourceRef is set."
                                     nullable: true
                                     type: string
                                 type: object
@@ -484,7 +484,7 @@ spec:
                                     type: object
                                     x-kubernetes-preserve-unknown-fields: true
                                   type:
-                                    description: "Prometheus, or probity for the runs of a probe, in upper or lower case. Default: Prometheus, beside metricSourceRef."
+                                    description: "The type of the source: Prometheus, or probity for the runs of a probe. Case is ignored. Default: Prometheus, if metricSourceRef is set."
                                     nullable: true
                                     type: string
                                 type: object
@@ -536,7 +536,7 @@ spec:
                                 type: object
                                 x-kubernetes-preserve-unknown-fields: true
                               type:
-                                description: "Prometheus, or probity for the runs of a probe, in upper or lower case. Default: Prometheus, beside metricSourceRef."
+                                description: "The type of the source: Prometheus, or probity for the runs of a probe. Case is ignored. Default: Prometheus, if metricSourceRef is set."
                                 nullable: true
                                 type: string
                             type: object
@@ -562,9 +562,9 @@ spec:
                       x-kubernetes-preserve-unknown-fields: true
                     displayName:
                       description: >-
-                        A display name. Commands call an additional objective SLO.NAME, where NAME is
-                        this text in lower case with - for other characters. If that is empty, a number or
-                        not unique, NAME is the position from 1.
+                        A display name. Commands refer to each objective after the first as SLO.NAME.
+                        NAME is this text in lower case, with - for special characters. If the result is
+                        empty, a number or not unique, NAME is the objective's position, counted from 1.
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     indicator:
@@ -580,7 +580,7 @@ spec:
                           nullable: true
                           type: string
                         metadata:
-                          description: OpenSLO's metadata of the indicator. It is only stored.
+                          description: OpenSLO's metadata of the indicator. It is stored, but has no effect.
                           nullable: true
                           x-kubernetes-preserve-unknown-fields: true
                         spec:
@@ -588,7 +588,7 @@ spec:
                           nullable: true
                           properties:
                             description:
-                              description: What the indicator means, for people.
+                              description: A description of the indicator.
                               nullable: true
                               x-kubernetes-preserve-unknown-fields: true
                             ratioMetric:
@@ -638,7 +638,7 @@ spec:
                                           type: object
                                           x-kubernetes-preserve-unknown-fields: true
                                         type:
-                                          description: "Prometheus, or probity for the runs of a probe, in upper or lower case. Default: Prometheus, beside metricSourceRef."
+                                          description: "The type of the source: Prometheus, or probity for the runs of a probe. Case is ignored. Default: Prometheus, if metricSourceRef is set."
                                           nullable: true
                                           type: string
                                       type: object
@@ -706,7 +706,7 @@ spec:
                                           type: object
                                           x-kubernetes-preserve-unknown-fields: true
                                         type:
-                                          description: "Prometheus, or probity for the runs of a probe, in upper or lower case. Default: Prometheus, beside metricSourceRef."
+                                          description: "The type of the source: Prometheus, or probity for the runs of a probe. Case is ignored. Default: Prometheus, if metricSourceRef is set."
                                           nullable: true
                                           type: string
                                       type: object
@@ -756,7 +756,7 @@ spec:
                                           type: object
                                           x-kubernetes-preserve-unknown-fields: true
                                         type:
-                                          description: "Prometheus, or probity for the runs of a probe, in upper or lower case. Default: Prometheus, beside metricSourceRef."
+                                          description: "The type of the source: Prometheus, or probity for the runs of a probe. Case is ignored. Default: Prometheus, if metricSourceRef is set."
                                           nullable: true
                                           type: string
                                       type: object
@@ -818,7 +818,7 @@ spec:
                                           type: object
                                           x-kubernetes-preserve-unknown-fields: true
                                         type:
-                                          description: "Prometheus, or probity for the runs of a probe, in upper or lower case. Default: Prometheus, beside metricSourceRef."
+                                          description: "The type of the source: Prometheus, or probity for the runs of a probe. Case is ignored. Default: Prometheus, if metricSourceRef is set."
                                           nullable: true
                                           type: string
                                       type: object
@@ -870,7 +870,7 @@ spec:
                                       type: object
                                       x-kubernetes-preserve-unknown-fields: true
                                     type:
-                                      description: "Prometheus, or probity for the runs of a probe, in upper or lower case. Default: Prometheus, beside metricSourceRef."
+                                      description: "The type of the source: Prometheus, or probity for the runs of a probe. Case is ignored. Default: Prometheus, if metricSourceRef is set."
                                       nullable: true
                                       type: string
                                   type: object
@@ -886,7 +886,7 @@ spec:
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     op:
-                      description: "With thresholdMetric: how a good value compares with value. Values: lte, lt, gte, gt."
+                      description: "With thresholdMetric: the comparison with `value` that a good measurement satisfies. Values: lte, lt, gte, gt."
                       nullable: true
                       type: string
                     target:
@@ -902,7 +902,7 @@ spec:
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     timeSliceWindow:
-                      description: "With Timeslices and RatioTimeslices: the length of a slice, as minutes or as a duration. It is whole minutes that divide an hour, or whole hours that divide a day."
+                      description: "With Timeslices and RatioTimeslices: the length of a slice, as minutes or as a duration. It must be a whole number of minutes that divides an hour, or of hours that divides a day."
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     value:
@@ -923,13 +923,13 @@ spec:
                   nullable: true
                   properties:
                     calendar:
-                      description: Makes the window begin anew, with a full budget, after each duration.
+                      description: "Makes the window calendar-aligned: it restarts with a full budget after each duration."
                       nullable: true
                       properties:
                         startTime:
                           description: >-
-                            The start of any one period in timeZone, such as 2026-01-01 00:00:00. Its time
-                            of day is a multiple of 15 minutes. Required.
+                            The start of any one period in timeZone, such as 2026-01-01 00:00:00. The time
+                            of day must be a multiple of 15 minutes. Required.
                           nullable: true
                           type: string
                         timeZone:

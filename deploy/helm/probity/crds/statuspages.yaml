@@ -91,11 +91,13 @@ spec:
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     section:
-                      description: Heading above the service. Services with the same section stand together.
+                      description: Heading above the service. Services with the same section are grouped.
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     target:
-                      description: The key of one target of these probes, if the service is only that.
+                      description: >-
+                        The key of one target of these probes, if the service consists of only that
+                        target.
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     whenDown:
