@@ -94,7 +94,7 @@ pub fn check_party(text: &str) -> Result<(), String> {
         Ok(())
     } else {
         Err(format!(
-            "{} is not a name of a host or person (expected 1 to {NAME_BYTES_MAX} letters, digits, \
+            "{} is not a name of a host or user (expected 1 to {NAME_BYTES_MAX} letters, digits, \
              -, ., _ and @, no . at the start)",
             shown(text)
         ))

@@ -156,7 +156,7 @@ fn target_is_chosen_by_its_role_when_the_step_begins() {
         (&["injector"][..], "injector", ""),
         (&[], "", "is up for no host"),
         (&["injector", "p0"], "", "is up for p0, injector, but max is 1"),
-        (&["injector", "p1"], "", "is up for p1, which would refuse: not allowed"),
+        (&["injector", "p1"], "", "is up for p1, which would reject the fault: not allowed"),
         (&["injector", "stranger"], "", "stranger.test, which is not the name of a prober"),
     ] {
         let mut cut = PlannedStep { after_us: 10 * S as u64, ..step("cut", "db", 5) };

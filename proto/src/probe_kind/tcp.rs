@@ -63,7 +63,7 @@ impl Description for TcpCheck {
         let sends = !self.send.is_empty()
             || self.lines.iter().any(|line| !line.send.is_empty())
             || self.dialogue.iter().any(|s| matches!(s.step, Some(Step::Send(_))));
-        let line = "tcp: {send: REQUEST, expect: A GOOD ANSWER}";
+        let line = "tcp: {send: REQUEST, expect: A GOOD RESPONSE}";
         Drill {
             address: &self.address,
             changes_target: sends,

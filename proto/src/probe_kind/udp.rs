@@ -39,7 +39,7 @@ impl Description for UdpCheck {
         Drill {
             address: &self.address,
             changes_target: true,
-            expectation: Some(Suggestion { place: "spec.udp", line: "expect: A GOOD ANSWER" }),
+            expectation: Some(Suggestion { place: "spec.udp", line: "expect: A GOOD RESPONSE" }),
         }
     }
 

@@ -98,7 +98,7 @@ fn approved_game_day_is_diverted_until_its_outage_outlasts_it() {
     let mut run = Server::spawn(command, &dir.path().join("run.log"));
     wait_for("the request", || run.log().contains("waits for a second user").then_some(()));
     let approve = ["gameday", "approve", "outage", "--yes"];
-    assert_refused(&anna, &approve, "another person must approve it");
+    assert_refused(&anna, &approve, "another user must approve it");
     assert_refused(&client(&cluster, "otto"), &approve, "needs chaos or admin");
     let said = admin.run(&approve);
     assert!(said.out.contains("outage-1 started"), "{said:?}");

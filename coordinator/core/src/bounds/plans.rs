@@ -13,7 +13,7 @@ impl FieldChecks {
         for plan in &op.plans {
             // The plan can also contain the current window, hence one more than `PLANNED_MAX`.
             self.resource(&plan.namespace, &plan.name).at_most(
-                "the plan of a maintenance",
+                "the plan of a maintenance window",
                 plan.windows.len(),
                 PLANNED_MAX + 1,
                 "windows",

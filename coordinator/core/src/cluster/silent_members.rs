@@ -24,7 +24,7 @@ pub fn is_silent(state: &State, member: u64) -> bool {
 pub(crate) fn record(state: &mut State, op: &MembersSilent) {
     let back = state.meta().silent_members.iter().filter(|s| !op.members.contains(&s.member));
     for SilentMember { member, name, .. } in back.cloned().collect::<Vec<_>>() {
-        events::record(state, "member", "", &format!("Member/{name}"), "answers again".to_owned());
+        events::record(state, "member", "", &format!("Member/{name}"), "responds again".to_owned());
         end(state, member);
     }
     for &member in &op.members {

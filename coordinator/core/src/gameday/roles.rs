@@ -37,7 +37,7 @@ enum Problem {
     TooMany(String, u32),
     #[error("has no settled verdict for {0}")]
     Unsettled(String),
-    #[error("is up for {0}, which would refuse: {1}")]
+    #[error("is up for {0}, which would reject the fault: {1}")]
     Refusing(String, String),
     #[error("is up for {0}, whose prober was not live for the plan")]
     Absent(String),

@@ -419,7 +419,7 @@ pub(crate) fn source_error(state: &State, record: &LedgerRecord, slo: &SloSpec) 
     let feed = record.feed.as_ref().filter(|_| slo.probe.is_empty())?;
     recency::is_missing(state, record, slo).then(|| match (&*feed.error, feed.read_until_us) {
         ("", 0) => "its source has not been read yet".to_owned(),
-        ("", _) => "the newest data of its source is too old".to_owned(),
+        ("", _) => "the latest data of its source is too old".to_owned(),
         (error, _) => error.to_owned(),
     })
 }

@@ -147,7 +147,7 @@ pub(crate) fn decide(
     }
     if request.actor == command.actor {
         let deed = if request.scheduled { "applied the schedule" } else { "made the request" };
-        let message = format!("{} {deed}, so another person must approve it", request.actor);
+        let message = format!("{} {deed}, so another user must approve it", request.actor);
         return Err(refused(RefusalCode::Conflict, message));
     }
     refuse_if_halted(state)?;
