@@ -1,6 +1,8 @@
 //! HTTP/1 answers that break the standard. A run is good if curl or Go's `net/http` accept the
 //! answer, and bad if both refuse it.
 
+use std::time::Duration;
+
 use probity_proto::v1::Reason;
 use tokio::io::AsyncWriteExt;
 
@@ -71,6 +73,28 @@ async fn server_may_answer_before_it_reads_the_request() {
     .await;
 
     assert_reasons(&vec![(format!("target: http://{address}/"), Reason::Good); 50]).await;
+}
+
+#[tokio::test]
+async fn chunks_of_http_1_0_are_awaited_unless_an_empty_response_keeps_its_connection() {
+    for (connection, rest, body) in
+        [("close", "2\r\nok\r\n0\r\n\r\n", "ok"), ("keep-alive", "", "")]
+    {
+        let address = serve(move |mut stream, _| async move {
+            read_request(&mut stream).await;
+            let headers = format!("Connection: {connection}\r\nContent-Length: 0\r\n{CHUNKED}");
+            let _ = stream.write_all(format!("HTTP/1.0 200 OK\r\n{headers}").as_bytes()).await;
+            tokio::time::sleep(Duration::from_millis(100)).await;
+            let _ = stream.write_all(rest.as_bytes()).await;
+            std::future::pending::<()>().await;
+        })
+        .await;
+        let expect = format!("http: {{expect: {{body: [{{matches: ^{body}$}}]}}}}");
+
+        let result = probe(&format!("target: http://{address}/\n{expect}")).await;
+
+        assert_eq!(result.reason, Reason::Good, "{connection}: {}", result.message);
+    }
 }
 
 #[tokio::test]

@@ -2,7 +2,7 @@
 //! (RFC 9112, sections 6 and 7). Where the headers contradict each other, curl's reading counts.
 
 use bytes::Bytes;
-use http::header::{CONTENT_LENGTH, TRANSFER_ENCODING};
+use http::header::{CONNECTION, CONTENT_LENGTH, TRANSFER_ENCODING};
 use http::{HeaderMap, HeaderName, Response, StatusCode, Version};
 use probity_proto::v1::Reason;
 use probity_resources::oddity::Oddity;
@@ -44,6 +44,11 @@ pub(super) enum Part {
 pub(crate) fn list_items(headers: &HeaderMap, name: HeaderName) -> impl Iterator<Item = &[u8]> {
     let values = headers.get_all(name).into_iter();
     values.flat_map(|value| value.as_bytes().split(|byte| *byte == b',')).map(<[u8]>::trim_ascii)
+}
+
+/// Whether the header `Connection` lists an option.
+pub(crate) fn has_option(headers: &HeaderMap, option: &[u8]) -> bool {
+    list_items(headers, CONNECTION).any(|item| item.eq_ignore_ascii_case(option))
 }
 
 impl Framing {
@@ -88,6 +93,8 @@ impl Framing {
             }
         }
         let framing = match (is_chunked, is_old) {
+            // Neither bytes nor the end of the connection need to follow, so waiting could hang.
+            (true, true) if length == Some(0) && has_option(headers, b"keep-alive") => plain,
             (true, true) => Framing::ChunksOr(length),
             (true, false) => Framing::ChunkSize,
             (false, _) => plain,
@@ -171,7 +178,7 @@ fn chunks_or_plain(input: &Input, length: Option<u64>) -> Option<Framing> {
     match split_size(&input.bytes) {
         (digits, _) if digits.len() > SIZE_DIGITS_MAX => Some(plain),
         ([_, ..], [b'\r' | b'\n' | b';', ..]) => Some(Framing::ChunkSize),
-        (_, []) if !input.is_ended && length != Some(0) => None,
+        (_, []) if !input.is_ended => None,
         _ => Some(plain),
     }
 }

@@ -20,16 +20,15 @@ use std::task::{Context, Poll, Waker, ready};
 use std::time::Instant;
 
 use bytes::{Buf, Bytes};
-use http::header::CONNECTION;
-use http::{HeaderMap, Method, Request, Response, StatusCode, Version};
+use http::{Method, Request, Response, StatusCode, Version};
 use probity_resources::oddity::Oddity;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 
 use super::error::io_failure;
 use crate::run::body_budget::Reservation;
 use crate::run::{Attempt, Failure};
-pub(crate) use framing::list_items;
 use framing::{Framing, Part};
+pub(crate) use framing::{has_option, list_items};
 use head::HeadParser;
 use input::Input;
 
@@ -214,11 +213,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         }
         Pin::new(&mut self.stream).poll_flush(cx)
     }
-}
-
-/// Whether the header `Connection` lists an option.
-pub(crate) fn has_option(headers: &HeaderMap, option: &[u8]) -> bool {
-    list_items(headers, CONNECTION).any(|item| item.eq_ignore_ascii_case(option))
 }
 
 /// Entry point for tests/fuzz: parses an answer that arrives at once, and again in small pieces.
