@@ -200,8 +200,9 @@ impl NetworkFault {
         // This comes first, so that each packet that the counts lack is newer.
         let active_ms = self.injected_at.elapsed().as_millis() as u64;
         let queries = self.queries.as_ref().map_or(0, Queue::disturbed);
-        let untagged = queries + self.count(&[senders::OTHERS])?;
-        let only_probers = untagged == 0 && self.count(&[senders::PROBERS])? > 0;
+        let sent = senders::Counts::read(|chain| self.count(&[chain]))?;
+        let untagged = queries + sent.others;
+        let only_probers = untagged == 0 && sent.probers > 0;
         if let Some(redirect) = &self.redirect {
             let (matched, disturbed) = redirect.counts.read();
             let attempts = self.count(&[BYPASSED])? + self.count_dropped_attempts()?;
