@@ -200,3 +200,30 @@ fn game_day_does_not_pass_if_late_runs_would_have_fired_its_alert() {
         assert_eq!(day.result_reason.contains("too late"), bad > 1, "{}", day.result_reason);
     }
 }
+
+#[test]
+fn late_runs_extend_the_outage_of_a_resolved_alert_at_both_ends() {
+    let mut world = world_without_runs();
+    let mut probe = world.state.resources.iter().find(|r| r.name == "web").expect("web").clone();
+    if let Some(Spec::Probe(spec)) = &mut probe.spec {
+        spec.verdict.get_or_insert_default().quorum = 1;
+    }
+    world.put(vec![probe]);
+    run(&mut world, 40, &["p0", "p1", "p2"]);
+    let silent_since_us = world.time_us;
+    run(&mut world, 40, &["p0", "p1"]);
+    for _ in 0..8 {
+        world.pass(5 * S);
+        world.report(CHECK, "p0", Reason::ConnectRefused);
+        world.report(CHECK, "p1", Reason::Good);
+    }
+    run(&mut world, 100, &["p0", "p1"]);
+
+    report_late(&mut world, "p2", &[(30, Reason::ConnectRefused)], Reason::Good);
+
+    let episode = world.state.episodes.iter().find(|e| e.rule == "down").expect("an alert");
+    let runs = episode.outage.expect("its runs");
+    assert_eq!(runs.bad, 38, "{runs:?}");
+    assert!(runs.first_us <= silent_since_us + 5 * S, "{runs:?}");
+    assert!(runs.last_us >= silent_since_us + 140 * S, "{runs:?}");
+}

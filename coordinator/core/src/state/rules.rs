@@ -130,4 +130,6 @@ rules! {
     SkippedScheduleTicket = 6;
     /// `firesWithin` is unknown if only earlier failures let the alert fire in time.
     NoHeadStart = 6;
+    /// Late runs that prolong the outage of a resolved alert also move its start.
+    LateRunsMoveStart = 6;
 }

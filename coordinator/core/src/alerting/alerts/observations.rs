@@ -41,11 +41,13 @@ pub(crate) fn update_periods(state: &mut State, id: &str, mut periods: Vec<BadRu
 
 /// Extends the newest period of failure to runs that were reported late.
 pub(crate) fn add_late_runs(state: &mut State, id: &str, late: BadRuns) {
+    let moves_start = state.follows(Rule::LateRunsMoveStart);
     let Some(episode) = episodes_mut(state).get_mut(id) else { return };
     if let Some(runs) = &mut episode.outage
         && late.last_us - runs.last_us >= runs.interval_us as i64
     {
-        *runs = BadRuns { first_us: runs.first_us, bad: runs.bad.max(late.bad), ..late };
+        let first_us = if moves_start { runs.first_us.min(late.first_us) } else { runs.first_us };
+        *runs = BadRuns { first_us, bad: runs.bad.max(late.bad), ..late };
     }
 }
 
