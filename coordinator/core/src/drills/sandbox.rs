@@ -4,6 +4,7 @@
 //! empty, which the rules read as a past without a bad run. It has no routes, so its episodes
 //! notify nobody. Between commands, its records are stored in the copy.
 
+use probity_proto::severity::is_urgent;
 use probity_proto::slots::{EXTRA_RUNS, Schedule};
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
@@ -15,7 +16,7 @@ use crate::checks::zones::record;
 use crate::checks::{assign, pace, prober_state};
 use crate::fleet::{extra_runs, rows};
 use crate::slo::{layout, ledger, policy};
-use crate::state::{CurrentCommand, State};
+use crate::state::{CurrentCommand, Rule, State};
 use crate::table::{Record, Table};
 
 /// The state of one copy.
@@ -127,9 +128,13 @@ impl Sandbox {
         let mut all: Vec<_> = self.0.episodes.iter().collect();
         all.retain(|episode| episode.rule != policy::NO_DATA);
         all.sort_by_key(|episode| episode.number);
-        // An alert that flaps counts once.
+        // An alert that flaps counts once, but a page that replaces its ticket counts too.
+        let by_severity = self.0.follows(Rule::DrillFollowsSeverity);
         let mut known = std::collections::BTreeSet::new();
-        all.retain(|episode| known.insert((&episode.slo, &episode.rule)));
+        all.retain(|episode| {
+            let is_page = by_severity && is_urgent(episode.severity_text());
+            known.insert((&episode.slo, &episode.rule, is_page))
+        });
         all
     }
 }

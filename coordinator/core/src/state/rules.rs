@@ -132,4 +132,6 @@ rules! {
     NoHeadStart = 6;
     /// Late runs that prolong the outage of a resolved alert also move its start.
     LateRunsMoveStart = 6;
+    /// A drill counts the page that replaces the ticket of the same rule.
+    DrillFollowsSeverity = 6;
 }

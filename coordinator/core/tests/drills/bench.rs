@@ -45,7 +45,11 @@ pub(super) fn objective(target_ppm: u32, max_duration_us: u64) -> Resource {
 
 impl Bench {
     /// Three probers in three zones, and a route to the receiver `pager`.
-    pub(super) fn new(mut resources: Vec<Resource>) -> Bench {
+    pub(super) fn new(resources: Vec<Resource>) -> Bench {
+        Bench::with_probers(resources, &["a", "b", "c"])
+    }
+
+    pub(super) fn with_probers(mut resources: Vec<Resource>, probers: &[&'static str]) -> Bench {
         let receiver = Some(receiver_spec::Receiver::Webhook(WebhookReceiver::default()));
         let receiver = Spec::Receiver(ReceiverSpec { receiver, ..ReceiverSpec::default() });
         let route = RouteSpec { receivers: vec!["pager".to_owned()], ..RouteSpec::default() };
@@ -59,7 +63,7 @@ impl Bench {
             zone: "",
             runs_copies: true,
         };
-        ["a", "b", "c"].into_iter().for_each(|name| bench.join(name));
+        probers.iter().for_each(|name| bench.join(name));
         bench.world.put(resources);
         bench.run(70);
         bench

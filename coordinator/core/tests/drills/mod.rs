@@ -61,6 +61,20 @@ fn distant_page_is_computed_as_the_workbook_does() {
 }
 
 #[test]
+fn page_that_replaces_a_ticket_counts() {
+    // With these starts, the errors of one trial are at first mostly in one zone.
+    for start in [68, 70, 162] {
+        let resources = vec![down_for(60), objective(999_000, 0)];
+        let mut bench = Bench::with_probers(resources, &["a", "b"]);
+        bench.world.pass(start * 13_000 + 7);
+
+        bench.drill(true);
+
+        assert_eq!(bench.gap("partial_errors"), None, "{start}");
+    }
+}
+
+#[test]
 fn each_gap_names_where_the_path_ends() {
     let ticket = web(&[("ticket", Condition::DownForUs(0)), ("ticket", slower_than())]);
     for (probe, mode, gap) in [
