@@ -185,6 +185,7 @@ fn faults_with_rare_coincidences_break_no_rule() {
     for seed in [
         60_200_042,    // A prober whose clock is ahead reports a failure from the future.
         60_200_104,    // A ticket about a recurrence is sent anew within its group.
+        1_864_826_233, // After an upgrade, the only two aligned members differ.
         3_189_220_458, // A prober falls silent before a relapse that another reports late.
         3_189_220_650, // A delivered alert moves to a new page.
         4_253_232_178, // A prober with a wrong clock runs slots that its lost spool had missed.

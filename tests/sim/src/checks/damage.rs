@@ -50,26 +50,28 @@ impl World {
         if state.meta().version < probity_core::COMMAND_VERSION {
             return None;
         }
+        let nodes = self.members.iter().filter_map(|member| member.node.as_ref());
+        let aligned: Vec<_> = nodes
+            .map(|node| node.replica())
+            .filter(|replica| !state_differences::is_unaligned(state, replica.identity().id))
+            .collect();
+        let all = aligned.len();
+        let damaged = aligned.iter().filter(|replica| is_damaged(replica.state())).count();
+        let recorded = state.members.iter().find_map(|m| state_differences::of_member(state, m.id));
+        // A snapshot can spread the damage. Two halves can neither repair each other nor align
+        // another member, but they must page.
+        if damaged > 0 && 2 * damaged == all {
+            return recorded
+                .is_none()
+                .then(|| "half of the members differ, and no alert says so".to_owned());
+        }
         if let Some(id) = state.meta().unaligned_members.first() {
             return Some(format!("member {id} is not aligned after the upgrade"));
         }
-        let nodes = || self.members.iter().filter_map(|member| member.node.as_ref());
-        let (damaged, all) =
-            (nodes().filter(|n| is_damaged(n.replica().state())).count(), nodes().count());
-        let recorded = state.members.iter().find_map(|m| state_differences::of_member(state, m.id));
-        match recorded {
-            // A snapshot can spread the damage. Two halves cannot repair each other, but must page.
-            _ if 2 * damaged == all => recorded
-                .is_none()
-                .then(|| "half of the members differ, and no alert says so".to_owned()),
-            _ if damaged % all != 0 => {
-                Some(format!("{damaged} of {all} members have a damaged state"))
-            }
-            Some(difference) => {
-                Some(format!("all states are equal, but {difference:?} is not over"))
-            }
-            None => None,
+        if damaged != 0 && damaged != all {
+            return Some(format!("{damaged} of {all} members have a damaged state"));
         }
+        recorded.map(|difference| format!("all states are equal, but {difference:?} is not over"))
     }
 
     /// Looks for a page about a state that was not damaged, and for a repair without a page.
