@@ -34,7 +34,7 @@ pub(crate) fn alert(state: &State, a: &AlertRecord) -> Object<wire::Alert> {
         explanation: words.as_ref().map(evidence::explanation),
         annotations: words.map(|words| words.annotations),
         acknowledged: episode.and_then(acknowledged),
-        held_by: episode.map(|e| held_by(state, e)).unwrap_or_default(),
+        held_by: episode.map(|e| held_or_silenced_by(state, e)).unwrap_or_default(),
         receivers: deliveries(state, &a.episode),
     })
 }
@@ -116,8 +116,17 @@ pub(crate) fn held_by(state: &State, episode: &EpisodeRecord) -> Vec<wire::Hold>
     holds::in_effect(state, episode).iter().map(hold).collect()
 }
 
-/// Returns the holds of an incident, if they leave none of its most urgent alerts free. A silence
-/// also stops reminders, so it counts even after all deliveries.
+/// Like [`held_by`]. A silence also stops reminders, so it counts even after all deliveries.
+fn held_or_silenced_by(state: &State, episode: &EpisodeRecord) -> Vec<wire::Hold> {
+    let delaying = held_by(state, episode);
+    if !delaying.is_empty() {
+        return delaying;
+    }
+    let all = holds::of_episode(state, episode);
+    all.iter().filter(|one| matches!(one, Hold::Silence { .. })).map(hold).collect()
+}
+
+/// Returns the holds of an incident, if they leave none of its most urgent alerts free.
 pub(crate) fn incident_held_by(
     state: &State,
     incident: &incidents::Incident<'_>,
@@ -129,12 +138,7 @@ pub(crate) fn incident_held_by(
     if incident.resolved_at_us().is_some() || incident.open().any(is_free) {
         return Vec::new();
     }
-    let delaying = held_by(state, worst);
-    if !delaying.is_empty() {
-        return delaying;
-    }
-    let all = holds::of_episode(state, worst);
-    all.iter().filter(|one| matches!(one, Hold::Silence { .. })).map(hold).collect()
+    held_or_silenced_by(state, worst)
 }
 
 /// The holds that would delay the alert of this rule if it fired now.

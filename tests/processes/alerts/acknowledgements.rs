@@ -253,4 +253,9 @@ fn silence_by_label_holds_back_a_page_until_it_is_ended() {
 
     assert_eq!(client.run(&["alert", "unsilence", "s-1"]).code, 0);
     incidents.wait_for("trigger", 1);
+
+    on_call.alert("page", "the delivery", |a| a["receivers"][0]["delivered"] == true);
+    assert_eq!(client.run(&silence).code, 0);
+    let page = on_call.alert("page", "the silence of a delivered page", |a| a["heldBy"].is_array());
+    assert_eq!(page["heldBy"][0]["what"], "silence s-2 of me: new lock");
 }
