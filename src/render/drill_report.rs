@@ -139,16 +139,23 @@ pub(crate) fn map(drills: &[Object<Drill>]) -> Vec<Line> {
 fn total(drills: &[Object<Drill>]) -> String {
     let count = |outcome| drills.iter().map(|d| d.status.count(&outcome)).sum::<usize>();
     let (paged, gaps) = (count(DrillOutcome::Paged), count(DrillOutcome::Gap));
-    let all: usize = drills.iter().map(|drill| drill.status.shown()).sum();
     let accepted = count(DrillOutcome::Accepted);
-    let choice = if accepted == 0 { String::new() } else { format!(" Accepted gaps: {accepted}.") };
-    let rest = match all - paged - gaps - accepted {
-        0 => String::new(),
-        open => format!(", {gaps} would not, {open} unknown"),
+    let all: usize = drills.iter().map(|drill| drill.status.shown()).sum();
+    let unknown = all - paged - gaps - accepted;
+    let mut text = if drills.iter().any(|drill| drill.status.has_partial_gap()) {
+        format!("{gaps} of {all} failure modes would not page every receiver in time.")
+    } else if gaps > 0 {
+        format!("{gaps} of {all} failure modes would not page anyone.")
+    } else {
+        format!("{paged} of {all} failure modes would page.")
     };
-    let is_partial = drills.iter().any(|drill| drill.status.has_partial_gap());
-    let goal = if is_partial { "reach each receiver in time" } else { "page" };
-    format!("{paged} of {all} would {goal}{rest}.{choice}")
+    if unknown > 0 {
+        text += &format!(" Unknown: {unknown}.");
+    }
+    if accepted > 0 {
+        text += &format!(" Accepted gaps: {accepted}.");
+    }
+    text
 }
 
 /// Lists the changes that close most gaps, each with the names of what it closes.
@@ -207,4 +214,44 @@ fn notes(drills: &[Object<Drill>]) -> Vec<Line> {
         .chain(next)
         .map(Line::from)
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use DrillOutcome::{Accepted, Gap, NotShown, Paged, Unknown};
+
+    use super::*;
+
+    fn total_of(modes: impl IntoIterator<Item = DrilledMode>) -> String {
+        let status = Drill { modes: Vec::from_iter(modes), ..Drill::default() };
+        total(&[Object { status, ..Object::default() }])
+    }
+
+    fn mode(outcome: DrillOutcome) -> DrilledMode {
+        DrilledMode { outcome, ..DrilledMode::default() }
+    }
+
+    #[test]
+    fn total_counts_the_gaps_if_there_are_any() {
+        for (outcomes, expected) in [
+            ([Paged, Paged, NotShown], "2 of 2 failure modes would page."),
+            ([Paged, Paged, Gap], "1 of 3 failure modes would not page anyone."),
+            ([Paged, Unknown, Gap], "1 of 3 failure modes would not page anyone. Unknown: 1."),
+            (
+                [Paged, Unknown, Accepted],
+                "1 of 3 failure modes would page. Unknown: 1. Accepted gaps: 1.",
+            ),
+        ] {
+            assert_eq!(total_of(outcomes.map(mode)), expected);
+        }
+    }
+
+    #[test]
+    fn total_does_not_say_that_a_late_page_reaches_nobody() {
+        let late = DrilledMode { paged_seconds: Some(900.), ..mode(Gap) };
+
+        let text = total_of([mode(Paged), late]);
+
+        assert_eq!(text, "1 of 2 failure modes would not page every receiver in time.");
+    }
 }
