@@ -58,7 +58,7 @@ impl Now<'_> {
         Time { at, text: self.local(at).strftime(pattern).to_string() }
     }
 
-    fn is_today(self, at: Timestamp) -> bool {
+    pub(crate) fn is_today(self, at: Timestamp) -> bool {
         self.local(at).date() == self.local(self.at).date()
     }
 

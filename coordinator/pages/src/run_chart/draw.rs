@@ -80,7 +80,7 @@ fn label(axis: &Axis, history: &History, band: &Band<'_>, now: Now<'_>) -> Label
         let gaps_s = band.gaps_seconds(history);
         let bound = if gaps_s > 0.0 { "at least " } else { "" };
         format!("{word} for {bound}{}", duration(band.to - band.from - gaps_s))
-    } else if now.local(start).date() == now.local(now.at).date() {
+    } else if now.is_today(start) {
         format!("{word} since {}", clock(start, now))
     } else {
         format!("{word} since {}", moment(start, now))
