@@ -227,7 +227,7 @@ mod tests {
         let port = answer_once(String::new()).await.port();
         let error =
             client.get(format!("http://localhost:{port}/")).send().await.expect_err("refused");
-        assert!(cause(&error).contains("(allowLoopback: true"), "{}", cause(&error));
+        assert!(cause(&error).contains("set allowLoopback: true"), "{}", cause(&error));
     }
 
     fn client(egress: Egress, redirects: usize) -> reqwest::Client {

@@ -212,6 +212,7 @@ pub fn drill_caveats<'a>(drills: impl Iterator<Item = &'a Drill> + Clone) -> Vec
     if drills.into_iter().any(|drill| drill.deliver != "marked") {
         all.push("the real receivers accept the pages; --deliver marked sends them".to_owned());
     }
-    all.push("a phone rings, or that the probe tests what your users need".to_owned());
-    all.iter().map(|claim| format!("Not proved: that {claim}.")).collect()
+    all.push("the pages reach the on-call engineer".to_owned());
+    all.push("the probe tests what your users need".to_owned());
+    all.iter().map(|claim| format!("Not verified: that {claim}.")).collect()
 }

@@ -116,8 +116,8 @@ impl AddressPolicy {
             Some(Near::Metadata) => ("a cloud metadata service", "allowLinkLocal"),
         };
         Err(format!(
-            "{address} is not allowed: it is {what} ({key}: true in this server's configuration \
-             allows it)"
+            "{address} is not allowed: it is {what} (to allow it, set {key}: true in the \
+             configuration of the prober or coordinator that connects)"
         ))
     }
 }
@@ -368,8 +368,8 @@ mod tests {
         let said =
             |address: &str| AddressPolicy::Remote.check_with(ip(address), own).expect_err("near");
         assert!(said("203.0.113.7").starts_with("203.0.113.7 is not allowed"));
-        assert!(said("203.0.113.7").contains("(allowLoopback: true"));
-        assert!(said("169.254.169.254").contains("(allowLinkLocal: true"));
+        assert!(said("203.0.113.7").contains("set allowLoopback: true"));
+        assert!(said("169.254.169.254").contains("set allowLinkLocal: true"));
         assert!(said("168.63.129.16").contains("metadata service"));
     }
 

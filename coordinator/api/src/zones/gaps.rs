@@ -69,7 +69,7 @@ fn cause(condition: Condition) -> Option<String> {
         Condition::Silent => "its probers are silent".to_owned(),
         Condition::Sick => "its probers are unhealthy".to_owned(),
         Condition::NeverWorked(why) => format!("no run has ever worked there ({})", why.label()),
-        Condition::CannotRun(why) => format!("its probers cannot make the runs ({})", why.label()),
+        Condition::CannotRun(why) => format!("its probers cannot run the probe ({})", why.label()),
         Condition::NoProber => {
             "it has no suitable prober; start one there, or correct placement.zones".to_owned()
         }

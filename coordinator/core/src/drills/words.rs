@@ -134,13 +134,14 @@ fn gap(
         DrillGap::TooLate => return too_late(drill, finding),
         DrillGap::Sometimes => {
             let limit = format_duration(drill.page_within_us);
-            let why = format!("chance decides whether it pages within {limit}");
-            let action = "shorten the interval, or set in the probe's spec";
+            let why = format!("it does not reliably page within {limit}");
+            let action = "shorten the interval; if the probe has no SLO, set in its spec";
             return (why, fix(action, "slo: 99.9%"));
         }
         DrillGap::SickProber => {
             let action = "run two probers in each zone, and set in the probe's spec";
-            ("the prober that sees it would count as sick", fix(action, "placement: {count: all}"))
+            let why = "the prober that sees it would be marked unhealthy";
+            (why, fix(action, "placement: {count: all}"))
         }
         DrillGap::KeptConnection => {
             ("a kept connection needs no lookup", set("spec.http", "reuse: false"))

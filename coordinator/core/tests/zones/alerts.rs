@@ -274,7 +274,8 @@ fn zone_that_falls_silent_in_a_wider_outage_leaves_a_ticket() {
     places.run(60);
     places.world.leave(&["sin"]);
     places.fail(&[]);
-    assert_told(places.run(100), &["NOTICE: the state of shop is unknown: it failed from sin"]);
+    let notice = "NOTICE: the state of shop is unknown: it was failing from sin";
+    assert_told(places.run(100), &[notice]);
     places.join("sin");
     places.run(300);
     assert_eq!(places.world.state.outages.len(), 0);

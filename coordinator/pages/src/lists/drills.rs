@@ -46,8 +46,9 @@ pub fn drills(
                     code { "probity describe drill NAME" } " has the reasons and the receivers."
                 }
                 p.note {
-                    "A drill shows failures only to copies of a probe. It does not prove that a "
-                    "phone rings, or that the probe tests what users need."
+                    "A drill simulates failures against copies of a probe. It does not verify "
+                    "that pages reach the on-call engineer, or that the probe tests what users "
+                    "need."
                 }
             }
         }

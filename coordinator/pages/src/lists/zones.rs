@@ -28,7 +28,7 @@ pub fn zones_sentence(table: &ZoneTable) -> String {
     };
     match (table.total, table.failing, table.incomplete) {
         (0, ..) => "No checks found.".to_owned(),
-        (_, 0, 0) => "No check fails in a zone that counts.".to_owned(),
+        (_, 0, 0) => "No check is failing in any counted zone.".to_owned(),
         (_, 0, some) => format!("{} results{}.", part(some, "lack"), place("from", |z| z.lacking)),
         (_, some, _) => format!("{}{}.", part(some, "fail"), place("in", |z| z.failing)),
     }

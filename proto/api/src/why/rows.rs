@@ -198,7 +198,7 @@ fn evaluation_rows(check: &CheckStep, now: &Zoned) -> Vec<Row> {
     };
     let strips = zones.iter().flatten().map(|zone| strip(zone, now)).collect();
     let threshold =
-        format!("{failing} of {counted} counted {unit} failing; the check is down at {needed}");
+        format!("{failing} of {counted} counted {unit} failing; {needed} needed for DOWN");
     vec![Row::Runs(strips), Row::Text(Topic::Threshold, threshold)]
 }
 

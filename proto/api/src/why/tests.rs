@@ -52,7 +52,7 @@ fn failure_below_the_threshold_is_explained() {
     let expected = [
         "Error: status 503",
         "Response: pool exhausted",
-        "Threshold: 1 of 3 counted zones failing; the check is down at 2",
+        "Threshold: 1 of 3 counted zones failing; 2 needed for DOWN",
         "Alert: probe:shop/down is inactive (downFor: 1m)",
         "Silences: none",
         "Notification: NONE: no route matches",

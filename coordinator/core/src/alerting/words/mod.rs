@@ -312,24 +312,24 @@ fn say_status(
             (words.rollback, words.next_step) = (None, String::new());
             let since = clock::moment(state, zone, since_us);
             let detail = format!("good since {since}, after a problem of {length}");
-            let consequence = "the alert resolves if that lasts";
+            let consequence = "the alert resolves if the runs stay good";
             (format!("{subject} has recovered"), detail, consequence)
         }
         Status::Unknown if !has_runs => {
             let last = clock::moment(state, zone, outage.last_bad_us);
             let detail = format!("no recent events are known, and failures went on until {last}");
-            (format!("the state of {subject} is unknown"), detail, "the alert stays for now")
+            (format!("the state of {subject} is unknown"), detail, "the alert keeps firing")
         }
         Status::Unknown if !silent.is_empty() => {
-            let detail = format!("it failed from {silent} when the last runs came from there");
+            let detail = format!("it was failing from {silent} in the last reported runs");
             let consequence =
-                "the alert stays until that zone has good runs, or its probers are deleted";
+                "the alert keeps firing until that zone has good runs, or its probers are deleted";
             (format!("the state of {subject} is unknown"), detail, consequence)
         }
         Status::Unknown => {
             let last = clock::moment(state, zone, outage.last_bad_us);
             let detail = format!("runs are missing or late, and the last bad run was at {last}");
-            let consequence = "the alert stays until good runs are reported";
+            let consequence = "the alert keeps firing until good runs are reported";
             (format!("the state of {subject} is unknown"), detail, consequence)
         }
     };
@@ -431,7 +431,7 @@ fn say_unrepaired(words: &mut Words, episode: &EpisodeRecord) -> Option<String> 
         }
         Ending::Replaced => {
             words.summary =
-                format!("the problem of {subject} goes on: a new alert replaces this one");
+                format!("the problem with {subject} continues: a new alert replaces this one");
             "REPLACED"
         }
     };
