@@ -183,6 +183,7 @@ fn shifts_with_rare_coincidences_break_no_rule() {
 #[test]
 fn faults_with_rare_coincidences_break_no_rule() {
     for seed in [
+        224,           // Before an upgrade, late runs extend the outage of a resolved alert.
         60_200_042,    // A prober whose clock is ahead reports a failure from the future.
         60_200_104,    // A ticket about a recurrence is sent anew within its group.
         1_864_826_233, // After an upgrade, the only two aligned members differ.

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use probity_core::alerting::outage::{self, Outage, Status};
 use probity_core::alerting::{AlertSource, HasSource, incidents};
-use probity_core::{State, assign, checks, slo};
+use probity_core::{COMMAND_VERSION, State, assign, checks, slo};
 use probity_proto::check::CheckName;
 use probity_proto::reason::{Class, from_number};
 use probity_proto::v1::command::Op;
@@ -52,6 +52,9 @@ pub(crate) struct Truth {
     reported: BTreeMap<(u64, u64), bool>,
     /// The assignments and slots that were handed out while no fault was active, until they start.
     pub(crate) undisturbed: BTreeSet<(u64, u64)>,
+    /// The resolved episodes that got too many bad runs before an upgrade. The last release adds
+    /// late runs to an outage without moving its start.
+    overcounted: BTreeSet<String>,
     pub(crate) counts: Counts,
 }
 
@@ -131,7 +134,9 @@ impl Truth {
             let checks = checks.filter(|check| is_meant(&check.target_key));
             let open = checks.flat_map(|check| assign::of_check(state, &check.check));
             let open: Vec<&AssignmentRecord> = open.filter(|a| a.until_us == 0).collect();
-            let wrong = wrong_start(&outage, &runs).or_else(|| wrong_extent(&outage, &runs));
+            let wrong = wrong_start(&outage, &runs)
+                .or_else(|| wrong_end(&outage, &runs))
+                .or_else(|| wrong_count(&mut self.overcounted, state, episode, &outage, &runs));
             let newest = outage::newest(state, episode).unwrap_or(outage);
             if let Some(wrong) = wrong.or_else(|| self.wrong_status(state, &newest, &runs, &open)) {
                 return Some(format!("{}: {wrong}: {outage:?}", episode.id));
@@ -251,16 +256,28 @@ fn is_scattered(runs: &[&Run], until_us: i64) -> bool {
     streaks.filter(|streak| streak[0].is_bad).count() >= 3
 }
 
-/// Judges the end and the number of bad runs of an outage.
-fn wrong_extent(outage: &Outage, runs: &[&Run]) -> Option<&'static str> {
-    let bad = || runs.iter().filter(|run| run.is_bad);
-    let earliest_us = outage.start_us - tolerance_us(runs);
-    let within = bad().filter(|run| (earliest_us..=outage.last_bad_us).contains(&run.due_us));
-    if !bad().any(|run| run.due_us == outage.last_bad_us) {
+fn wrong_end(outage: &Outage, runs: &[&Run]) -> Option<&'static str> {
+    if !runs.iter().any(|run| run.is_bad && run.due_us == outage.last_bad_us) {
         return Some("its last bad run did not fail");
     }
-    if !has_run_near(runs, true, outage.end_us) {
-        return Some("no run failed at its end");
+    (!has_run_near(runs, true, outage.end_us)).then_some("no run failed at its end")
+}
+
+/// Verifies the number of bad runs of an outage. See [`Truth::overcounted`] for the exception.
+fn wrong_count(
+    overcounted: &mut BTreeSet<String>,
+    state: &State,
+    episode: &EpisodeRecord,
+    outage: &Outage,
+    runs: &[&Run],
+) -> Option<&'static str> {
+    let period = outage.start_us - tolerance_us(runs)..=outage.last_bad_us;
+    let bad = runs.iter().filter(|run| run.is_bad && period.contains(&run.due_us)).count();
+    if outage.bad_runs <= bad as u64 {
+        return None;
     }
-    (outage.bad_runs > within.count() as u64).then_some("fewer runs failed")
+    if state.meta().version < COMMAND_VERSION && episode.resolved_at_us != 0 {
+        overcounted.insert(episode.id.clone());
+    }
+    (!overcounted.contains(&episode.id)).then_some("fewer runs failed")
 }
