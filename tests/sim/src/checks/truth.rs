@@ -36,10 +36,14 @@ fn tolerance_us(runs: &[&Run]) -> i64 {
     runs.iter().map(|run| run.interval_us).max().unwrap_or(0)
 }
 
-/// Whether one of the runs had this result within one interval of `at_us`.
+/// Whether one of the runs had this result within one interval of `at_us`. If a prober's clock is
+/// ahead, any time between the real start of a run and its due time matches too.
 fn has_run_near(runs: &[&Run], is_bad: bool, at_us: i64) -> bool {
     let tolerance_us = tolerance_us(runs);
-    runs.iter().any(|run| run.is_bad == is_bad && (run.due_us - at_us).abs() <= tolerance_us)
+    let is_near = |run: &Run| {
+        (run.due_us - at_us).abs() <= tolerance_us || (run.true_us..run.due_us).contains(&at_us)
+    };
+    runs.iter().any(|run| run.is_bad == is_bad && is_near(run))
 }
 
 /// What really happened.
@@ -242,10 +246,7 @@ impl Truth {
 }
 
 fn wrong_start(outage: &Outage, runs: &[&Run]) -> Option<&'static str> {
-    // A run that is dated in the future counts from its report.
-    let is_near = |run: &&Run| run.is_bad && (run.true_us..run.due_us).contains(&outage.start_us);
-    (!has_run_near(runs, true, outage.start_us) && !runs.iter().any(is_near))
-        .then_some("no run failed at its start")
+    (!has_run_near(runs, true, outage.start_us)).then_some("no run failed at its start")
 }
 
 /// Whether three separate failures lie in the 20 intervals up to `until_us`.
