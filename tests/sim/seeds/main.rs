@@ -190,6 +190,7 @@ fn faults_with_rare_coincidences_break_no_rule() {
         3_189_220_458, // A prober falls silent before a relapse that another reports late.
         3_189_220_650, // A delivered alert moves to a new page.
         3_452_183_323, // A prober whose clock is ahead reports a recovery from the future.
+        3_452_183_435, // A former prober's good runs are newer than all reported bad ones.
         4_253_232_178, // A prober with a wrong clock runs slots that its lost spool had missed.
         4_253_232_324, // A relapse lasts, and gets its own message on the page that covered it.
     ] {

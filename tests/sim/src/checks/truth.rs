@@ -208,7 +208,7 @@ impl Truth {
         match outage.status {
             // Late reports of the present probers do not refute a newer good run of a former one.
             Status::Recovered { since_us }
-                if all_say(true) && runs.iter().any(|run| run.is_bad && run.due_us > since_us) =>
+                if all_say(true) && open.iter().any(|a| newest_reported_us(a) > since_us) =>
             {
                 Some("it has recovered, but all runs fail")
             }
@@ -243,6 +243,11 @@ impl Truth {
         state.probers.get(&a.prober).is_some_and(|prober| prober.alive && !prober.sick)
             && newest.all(|n| self.reported.get(&(a.id, n)) == Some(&is_bad))
     }
+}
+
+/// The due time of the latest slot of an assignment that the cluster has counted.
+fn newest_reported_us(a: &AssignmentRecord) -> i64 {
+    assign::schedule(a).due(a.next_n.saturating_sub(1))
 }
 
 fn wrong_start(outage: &Outage, runs: &[&Run]) -> Option<&'static str> {
