@@ -37,7 +37,7 @@ impl fmt::Display for Unanswered {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "no host responds to it, while {} of its checks work from another zone",
+            "no host answers it, while {} of its checks work from another zone",
             self.checks
         )?;
         let named: Vec<&str> = self.probes.iter().take(NAMED_MAX).map(String::as_str).collect();
