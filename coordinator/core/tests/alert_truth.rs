@@ -127,6 +127,30 @@ fn burn_alert_that_still_fires_says_since_when_the_service_has_recovered() {
 }
 
 #[test]
+fn no_alert_reports_a_recovery_while_the_verdict_is_down() {
+    let mut world = world();
+    let mut probe = world.state.resources.iter().find(|r| r.name == "web").expect("web").clone();
+    if let Some(Spec::Probe(spec)) = &mut probe.spec {
+        spec.verdict.get_or_insert_default().recover_after = 8;
+    }
+    world.put(vec![probe]);
+    let verdict = |world: &World| world.state.checks.get(CHECK).expect("the check").verdict();
+    run(&mut world, MINUTE, Reason::Good);
+    run(&mut world, 4 * MINUTE, BAD);
+    let since_us = next_run(&world);
+
+    run(&mut world, 6 * INTERVAL, Reason::Good);
+    assert_eq!(verdict(&world), Verdict::Down);
+    for rule in ["down", "page-6h"] {
+        assert_eq!(outage(&world, rule).status, Status::Failing, "{rule}");
+    }
+
+    run(&mut world, 3 * INTERVAL, Reason::Good);
+    assert_eq!(verdict(&world), Verdict::Up);
+    assert_eq!(outage(&world, "page-6h").status, Status::Recovered { since_us });
+}
+
+#[test]
 fn pause_between_scattered_failures_is_not_a_recovery() {
     let mut world = world();
     for round in 0..30 {

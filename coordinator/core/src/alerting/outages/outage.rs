@@ -68,12 +68,21 @@ fn status(state: &State, episode: &EpisodeRecord, runs: &BadRuns) -> Status {
         return Status::Unknown;
     }
     if runs.good_after == 0
+        || outages().any(|outage| is_check_down(state, outage))
         || may_be_luck(episode, runs)
         || bugs::is_active(Bug::FailingWhileFiring)
     {
         return Status::Failing;
     }
     Status::Recovered { since_us: runs.first_good_us }
+}
+
+/// Whether the outage is about a check whose verdict is "down". The verdict can outlast the first
+/// good runs, because of `recoverAfter`, or because those runs are from a prober without a vote.
+fn is_check_down(state: &State, outage: &OutageRecord) -> bool {
+    let subject = subjects::of(outage);
+    subject.kind() == SubjectKind::Check
+        && subjects::check(state, subject).is_some_and(|check| check.verdict() == Verdict::Down)
 }
 
 /// Whether a rule on events still fires, and the good events since the last failure are so few that
