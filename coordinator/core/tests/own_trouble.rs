@@ -300,6 +300,18 @@ fn announced_stop_holds_alerts_until_it_expires_or_is_ended() {
     }
 }
 
+/// Each rolling upgrade stores this event. With other words, a rollback would page.
+#[test]
+fn member_that_returns_is_recorded_in_the_words_of_the_last_release() {
+    let mut world = world();
+    world.apply(Op::MembersSilent(MembersSilent { members: vec![3] }));
+
+    world.apply(Op::MembersSilent(MembersSilent { members: vec![] }));
+
+    let events = world.state.events.iter().filter(|event| event.subject == "Member/c3");
+    assert_eq!(events.last().map(|event| event.message.as_str()), Some("answers again"));
+}
+
 #[test]
 fn restarts_do_not_begin_the_wait_for_a_leader_again() {
     let pages = prepared(&world(), 2);
