@@ -56,8 +56,8 @@ pub(crate) struct Truth {
     reported: BTreeMap<(u64, u64), bool>,
     /// The assignments and slots that were handed out while no fault was active, until they start.
     pub(crate) undisturbed: BTreeSet<(u64, u64)>,
-    /// The resolved episodes that got too many bad runs before an upgrade. The last release adds
-    /// late runs to an outage without moving its start.
+    /// The resolved episodes that count bad runs from before their start. The last release adds
+    /// late runs to an outage without moving its start. Those runs must still have failed.
     overcounted: BTreeSet<String>,
     pub(crate) counts: Counts,
 }
@@ -208,7 +208,7 @@ impl Truth {
         match outage.status {
             // Late reports of the present probers do not refute a newer good run of a former one.
             Status::Recovered { since_us }
-                if all_say(true) && open.iter().any(|a| newest_reported_us(a) > since_us) =>
+                if all_say(true) && runs.iter().any(|run| run.is_bad && run.due_us > since_us) =>
             {
                 Some("it has recovered, but all runs fail")
             }
@@ -245,11 +245,6 @@ impl Truth {
     }
 }
 
-/// The due time of the latest slot of an assignment that the cluster has counted.
-fn newest_reported_us(a: &AssignmentRecord) -> i64 {
-    assign::schedule(a).due(a.next_n.saturating_sub(1))
-}
-
 fn wrong_start(outage: &Outage, runs: &[&Run]) -> Option<&'static str> {
     (!has_run_near(runs, true, outage.start_us)).then_some("no run failed at its start")
 }
@@ -277,13 +272,17 @@ fn wrong_count(
     outage: &Outage,
     runs: &[&Run],
 ) -> Option<&'static str> {
-    let period = outage.start_us - tolerance_us(runs)..=outage.last_bad_us;
-    let bad = runs.iter().filter(|run| run.is_bad && period.contains(&run.due_us)).count();
-    if outage.bad_runs <= bad as u64 {
+    let have_failed_since = |start_us: i64| {
+        let period = start_us..=outage.last_bad_us;
+        let bad = runs.iter().filter(|run| run.is_bad && period.contains(&run.due_us));
+        outage.bad_runs <= bad.count() as u64
+    };
+    if have_failed_since(outage.start_us - tolerance_us(runs)) {
         return None;
     }
     if state.meta().version < COMMAND_VERSION && episode.resolved_at_us != 0 {
         overcounted.insert(episode.id.clone());
     }
-    (!overcounted.contains(&episode.id)).then_some("fewer runs failed")
+    let is_excused = overcounted.contains(&episode.id) && have_failed_since(i64::MIN);
+    (!is_excused).then_some("fewer runs failed")
 }
