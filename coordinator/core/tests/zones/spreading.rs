@@ -1,8 +1,8 @@
 //! A failure that reaches a zone which its alert called healthy.
 
-use probity_proto::v1::Acknowledge;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::probe_alert::Condition;
+use probity_proto::v1::{Acknowledge, Verdict};
 
 use super::places::*;
 
@@ -133,4 +133,19 @@ fn alert_about_a_disconnected_zone_says_that_it_has_no_results() {
 
     let text = latest_description(&places);
     assert!(text.contains("Now: no prober is connected in fra"), "{text}");
+}
+
+#[test]
+fn good_runs_of_other_zones_are_not_a_recovery_of_a_disconnected_zone() {
+    let mut places = Places::healthy(&FIVE[..2], shop());
+    places.fail(&["fra", "lon"]);
+    places.run(150);
+
+    places.world.leave(&["fra"]);
+    places.fail(&[]);
+
+    assert_eq!(places.run(400), NOTHING);
+    assert_eq!(places.world.verdict(SHOP), Verdict::Down);
+    let text = latest_description(&places);
+    assert!(text.contains("the alert keeps firing"), "{text}");
 }

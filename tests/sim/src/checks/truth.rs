@@ -221,7 +221,8 @@ impl Truth {
                 let mut since_start = runs.iter().filter(|run| run.due_us >= outage.start_us);
                 let is_over =
                     since_start.all(|run| run.is_bad == (run.due_us <= outage.last_bad_us));
-                (is_over && !is_scattered(runs, outage.last_bad_us) && all_say(false))
+                let is_proven = all_say(false) && !has_absent_failing_zone(state, open);
+                (is_over && !is_scattered(runs, outage.last_bad_us) && is_proven)
                     .then_some("it is failing, but all runs are good")
             }
             Status::Unknown | Status::Ended => None,
@@ -243,6 +244,16 @@ impl Truth {
         state.probers.get(&a.prober).is_some_and(|prober| prober.alive && !prober.sick)
             && newest.all(|n| self.reported.get(&(a.id, n)) == Some(&is_bad))
     }
+}
+
+/// Whether a zone failed when it lost its probers. Good runs elsewhere do not prove its recovery.
+fn has_absent_failing_zone(state: &State, open: &[&AssignmentRecord]) -> bool {
+    let probers = || open.iter().filter_map(|a| state.probers.get(&a.prober));
+    let checks = open.iter().filter_map(|a| state.checks.get(&a.check));
+    let mut zones = checks.filter_map(|check| check.zones.as_ref()).flat_map(|zones| &zones.all);
+    zones.any(|zone| {
+        zone.vote() == ZoneVote::Fails && probers().all(|p| probity_proto::zone::of(p) != zone.name)
+    })
 }
 
 fn wrong_start(outage: &Outage, runs: &[&Run]) -> Option<&'static str> {
