@@ -234,7 +234,7 @@ impl Checks {
             }
             let command = Command::decode(&data[..]).unwrap_or_default();
             self.discovered.committed(index, command.op.as_ref());
-            self.truth.committed(command.op.as_ref());
+            self.truth.committed(&command);
             self.committed
                 .insert(index, Committed { term, checksum, request_id: command.request_id });
         }

@@ -24,9 +24,13 @@ const CONVINCING_RUNS: usize = 4;
 /// A run that a prober has made.
 #[derive(Debug)]
 struct Run {
+    /// Its assignment, and the number of its slot.
+    slot: (u64, u64),
     due_us: i64,
     /// When it really started. The clock of its prober can be wrong.
     true_us: i64,
+    /// When it really started, or the log time of its report if that is earlier.
+    earliest_us: i64,
     interval_us: i64,
     is_bad: bool,
 }
@@ -37,11 +41,11 @@ fn tolerance_us(runs: &[&Run]) -> i64 {
 }
 
 /// Whether one of the runs had this result within one interval of `at_us`. If a prober's clock is
-/// ahead, any time between the real start of a run and its due time matches too.
+/// ahead of log time, the cluster cannot tell which is wrong, so any time between them matches too.
 fn has_run_near(runs: &[&Run], is_bad: bool, at_us: i64) -> bool {
     let tolerance_us = tolerance_us(runs);
     let is_near = |run: &Run| {
-        (run.due_us - at_us).abs() <= tolerance_us || (run.true_us..run.due_us).contains(&at_us)
+        (run.due_us - at_us).abs() <= tolerance_us || (run.earliest_us..run.due_us).contains(&at_us)
     };
     runs.iter().any(|run| run.is_bad == is_bad && is_near(run))
 }
@@ -68,8 +72,10 @@ impl Truth {
         let Ok(spec) = slot.spec() else { return };
         let Some(name) = CheckName::parse(&spec.check) else { return };
         self.runs.entry((name.probe.to_owned(), name.target.to_owned())).or_default().push(Run {
+            slot: (slot.assignment, slot.n),
             due_us: slot.due_us,
             true_us,
+            earliest_us: true_us,
             interval_us: spec.interval_us as i64,
             is_bad: reason.class() == Class::Bad,
         });
@@ -96,8 +102,8 @@ impl Truth {
         count
     }
 
-    pub(super) fn committed(&mut self, op: Option<&Op>) {
-        let Some(Op::AcceptRows(op)) = op else { return };
+    pub(super) fn committed(&mut self, command: &Command) {
+        let Some(Op::AcceptRows(op)) = &command.op else { return };
         for row in &op.rows {
             let mut first = row.first_n;
             for outcome in &row.outcomes {
@@ -108,6 +114,12 @@ impl Truth {
                     self.reported.extend(slots);
                 }
                 first = end;
+            }
+        }
+        for runs in self.runs.values_mut() {
+            let ahead = runs.iter_mut().rev().take_while(|run| run.true_us > command.time_us);
+            for run in ahead.filter(|run| self.reported.contains_key(&run.slot)) {
+                run.earliest_us = run.earliest_us.min(command.time_us);
             }
         }
     }
