@@ -1,13 +1,16 @@
 """An outage that pages just before the servers are killed.
 
-The page is then only in the end of the log, which the new build applies by its own rules. It may
-come once more, but each key that the old build has opened must resolve.
+The page is then only in the end of the log, which the new build applies by its own rules. Each
+leader may send it again until one records the delivery, but each key that the old build has opened
+must resolve.
 """
 
 from collections import Counter
+from datetime import UTC, datetime
 
 from scripting.waiting import eventually, require, require_equal
 
+from .cluster import Cluster
 from .workload import Workload
 
 NAME = "last"
@@ -22,6 +25,8 @@ class LastPage:
         workload.judged_apart.add(NAME)
         self.alerts = 2 if workload.has_probe_alerts else 1
         self.keys_before: set[str] = set()
+        self.killed_at = datetime.now(UTC)
+        self.leaders = 0
 
     def events(self, status: str) -> Counter[str]:
         """How often the webhook got this status for each episode."""
@@ -41,6 +46,12 @@ class LastPage:
 
     def note_kill(self) -> None:
         self.keys_before = self.keys()
+        self.killed_at = datetime.now(UTC)
+
+    def note_start(self, cluster: Cluster) -> None:
+        """Counts the leaders since the kill. On a busy host, the first one may not last."""
+        elections = (e for e in cluster.statuses("events").values() if e["kind"] == "leader")
+        self.leaders = sum(datetime.fromisoformat(e["at"]) > self.killed_at for e in elections)
 
     def end(self) -> None:
         """Repairs the target, and judges all that the receivers got about it."""
@@ -53,6 +64,7 @@ class LastPage:
         eventually("the resolves of the last outage", check)
         fired = self.events("firing")
         require_equal("episodes of the last outage", len(fired), self.alerts)
-        require(max(fired.values()) <= 2, f"a page came more than once more: {fired}")
+        repeats = max(fired.values()) - 1
+        require(repeats <= self.leaders, f"too many pages for {self.leaders} leaders: {fired}")
         later = self.keys() - self.keys_before
         require(len(later) <= 1, f"the pager got several new keys: {later}")

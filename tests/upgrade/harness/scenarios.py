@@ -181,6 +181,7 @@ def kill_and_upgrade(trial: Trial, last_page: LastPage) -> None:
     trial.cluster.wait_until_healthy()
     trial.writer.start()
     trial.check()
+    last_page.note_start(trial.cluster)
 
 
 def way_back(trial: Trial) -> None:
