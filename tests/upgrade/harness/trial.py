@@ -35,6 +35,7 @@ class Trial:
         self.last_page: LastPage | None = None
         self.has_history = self.workload.offers("history", "--help")
         self.has_notes = self.workload.offers("annotate", "--help")
+        self.omits_late_runs = "4742b6e" in self.old.name
 
     def close(self) -> None:
         self.writer.stopping.set()
@@ -137,6 +138,17 @@ class Trial:
         facts["game day's runs"] = [[e["planned"], e["good"], e["bad"]] for e in report["accounts"]]
         return facts
 
+    def leave_out_late_runs(self, accounts: list[list[int]]) -> None:
+        """Subtracts the good runs that were on their way when the game day ended.
+
+        4742b6e leaves them out of the report. After a kill, the new build replays and counts them.
+        """
+        for account, (planned, _, _) in zip(accounts, self.before["game day's runs"], strict=True):
+            late = account[0] - planned
+            require(0 <= late <= len(PROBERS), f"the game day has gained {late} runs")
+            account[0] -= late
+            account[1] -= late
+
     def check(self, *members: str) -> None:
         """Checks that the cluster works, and that these members, or all, have lost nothing."""
         self.writer.wait_for_changes()
@@ -147,6 +159,8 @@ class Trial:
             lost = acknowledged - {policy["metadata"]["name"] for policy in policies}
             require_equal(f"acknowledged changes that {member} lost", lost, set())
             facts = self.lasting_facts(member)
+            if self.last_page and self.omits_late_runs:
+                self.leave_out_late_runs(facts["game day's runs"])
             for what, expected in self.before.items():
                 require_equal(f"{what} on {member}", facts.get(what), expected)
             good = self.good_runs(member)
