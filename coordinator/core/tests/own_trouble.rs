@@ -308,8 +308,8 @@ fn member_that_returns_is_recorded_in_the_words_of_the_last_release() {
 
     world.apply(Op::MembersSilent(MembersSilent { members: vec![] }));
 
-    let events = world.state.events.iter().filter(|event| event.subject == "Member/c3");
-    assert_eq!(events.last().map(|event| event.message.as_str()), Some("answers again"));
+    let mut events = world.state.events.iter().filter(|event| event.subject == "Member/c3");
+    assert_eq!(events.next_back().map(|event| event.message.as_str()), Some("answers again"));
 }
 
 #[test]
