@@ -293,6 +293,39 @@ fn full_outage_pages_although_its_scattered_errors_were_acknowledged() {
 }
 
 #[test]
+fn partial_failure_that_returns_late_in_its_recovery_period_keeps_its_bad_runs() {
+    let mut resources = list(false);
+    // The rule fires after 26 bad runs, and resolves long before the recovery period ends.
+    let rule = BurnRateRule {
+        burn_rate_milli: 1_440,
+        long_us: 900 * S as u64,
+        ..paging_rule("burn", 20 * S)
+    };
+    let policy = BurnRatePolicySpec { rules: vec![rule], ..BurnRatePolicySpec::default() };
+    resources[1].spec = Some(Spec::BurnRatePolicy(policy));
+    let fail_home_partly = |on_call: &mut OnCall, others: &[&str], seconds| {
+        for second in 0..seconds {
+            on_call.break_(&[others, if second % 3 == 0 { &[HOME] } else { &[] }].concat());
+            on_call.run(1);
+        }
+    };
+    for healthy_s in [150, 220, 240] {
+        let mut on_call = OnCall::new(to(&["pager"]), resources.clone());
+        fail_home_partly(&mut on_call, &[], 150);
+        on_call.acknowledge("default", 1, false);
+        on_call.run(healthy_s);
+        on_call.break_(&[JOBS]);
+        on_call.run(40);
+        on_call.acknowledge("default", 1, false);
+        assert_eq!(keys(&on_call), 2);
+
+        fail_home_partly(&mut on_call, &[JOBS], 80);
+
+        assert_eq!(keys(&on_call), 3, "after {healthy_s} s");
+    }
+}
+
+#[test]
 fn page_for_a_worse_outage_speaks_of_no_earlier_resolve() {
     let mut on_call = OnCall::new(to(&["pager"]), vec![watched("web", "a", 3, &[])]);
     let newest = |on_call: &OnCall| {

@@ -171,6 +171,7 @@ fn shifts_with_rare_coincidences_break_no_rule() {
         9_300_303,     // The first alert fires in a relapse, after a pause.
         9_300_387, // Two probes with a common dependency fail in the same second, by themselves.
         27_010_669, // An incident is silenced before its cause fires, and then acknowledged.
+        2_212_920_666, // A partial failure returns while another target's burn alert fires.
         3_189_219_848, // A silence ends between the bad runs of a partial failure.
         3_189_219_921, // A target recovers and relapses before its burn alert is renewed.
         4_253_232_284, // A partial failure returns in full, and is acknowledged before its alert.

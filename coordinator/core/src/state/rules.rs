@@ -134,4 +134,7 @@ rules! {
     LateRunsMoveStart = 6;
     /// A drill counts the page that replaces the ticket of the same rule.
     DrillFollowsSeverity = 6;
+    /// A failure that would fire an open burn alert of its probe restarts the recovery period, also
+    /// if the outage has resolved alerts of its own.
+    OpenBurnsKeepOutages = 6;
 }

@@ -187,7 +187,9 @@ fn is_seen_by_quorum(state: &State, outage: &OutageRecord, span: &SlotSpan<'_>) 
 fn firing_ppm(state: &State, outage: &OutageRecord) -> Option<u64> {
     let own = outage.episodes.iter().filter_map(|id| state.episodes.get(id));
     let mut episodes: Vec<&EpisodeRecord> = own.collect();
-    if episodes.is_empty() {
+    // If the outage ended while it fails again, the bad runs that can renew an alert would be lost.
+    let have_resolved = episodes.iter().all(|episode| episode.resolved_at_us != 0);
+    if episodes.is_empty() || have_resolved && state.follows(Rule::OpenBurnsKeepOutages) {
         episodes.extend(subjects::burn_episodes(state, subjects::of(outage)));
     }
     let is_urgent = episodes.iter().any(|episode| episode.is_urgent());
