@@ -19,8 +19,8 @@ pub(super) type FirstDeliveries = BTreeMap<((String, String), Carrier), i64>;
 pub(super) struct Carrier {
     page: u64,
     is_of_other_alert: bool,
-    /// The first alert of the current failure. A recurrence that lasts is sent anew too.
-    failure: Option<u64>,
+    /// The first alert of each target's recurrence. Each one that lasts is sent anew too.
+    recurrences: Vec<u64>,
 }
 
 impl Checks {
@@ -35,8 +35,8 @@ impl Checks {
                 ));
             }
             let outages = state.outages.iter().filter(|outage| outage.episodes.contains(episode));
-            let failure = outages.map(|outage| outage.first_episode).max();
-            let carrier = Carrier { page: row.group, is_of_other_alert: row.covered, failure };
+            let recurrences = outages.map(|o| o.first_episode).filter(|n| *n != 0).collect();
+            let carrier = Carrier { page: row.group, is_of_other_alert: row.covered, recurrences };
             let shown = *self.first_deliveries.entry((key, carrier)).or_insert(at_us);
             if shown != at_us {
                 return Some(format!(
