@@ -188,7 +188,7 @@ fn faults_with_rare_coincidences_break_no_rule() {
         60_200_042,    // A prober whose clock is ahead reports a failure from the future.
         60_200_104,    // A ticket about a recurrence is sent anew within its group.
         1_864_826_233, // After an upgrade, the only two aligned members differ.
-        2_212_921_642, // Under one burn alert, the relapses of several targets last in turn.
+        2_212_921_642, // Several targets of one burn alert have lasting recurrences.
         2_337_898_733, // A failing zone loses its prober, and the other zone recovers.
         2_337_898_839, // An outage begins while log time lags behind all clocks.
         3_189_220_458, // A prober falls silent before a relapse that another reports late.
