@@ -4,6 +4,7 @@ use std::io;
 
 use probity_proto::names::LABELS_MAX;
 use probity_proto::v1::Reason;
+use probity_server::panics::Panicked;
 
 /// The error message for an HTTP/3 probe in a build without the feature `http3`, which is off by
 /// default.
@@ -34,6 +35,13 @@ impl Failure {
     pub(crate) fn wrong_status(status: u16, wanted: &str) -> Failure {
         let message = format!("status {status}, want {wanted}");
         Failure { http_status: status, ..Failure::new(Reason::StatusMismatch, message) }
+    }
+}
+
+/// A bug says nothing about the target, so the run is missed.
+impl From<Panicked> for Failure {
+    fn from(panicked: Panicked) -> Failure {
+        Failure::new(Reason::ProberError, panicked.to_string())
     }
 }
 

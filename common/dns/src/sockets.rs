@@ -1,4 +1,4 @@
-//! Gives hickory's client sockets that are tagged as a prober's own.
+//! Gives hickory's client sockets that are tagged as a prober's own, and starts its tasks.
 
 use std::io;
 use std::net::SocketAddr;
@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use hickory_resolver::net::runtime::iocompat::AsyncIoTokioAsStd;
-use hickory_resolver::net::runtime::{RuntimeProvider, TokioHandle, TokioTime};
+use hickory_resolver::net::runtime::{RuntimeProvider, Spawn, TokioHandle, TokioTime};
 use probity_os::own_traffic;
+use probity_server::panics;
 use tokio::net::{TcpStream, UdpSocket};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -15,14 +16,21 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Clone, Default)]
 pub(crate) struct TaggedSockets(TokioHandle);
 
+impl Spawn for TaggedSockets {
+    /// Each task serves one connection, so a panic fails only the queries of that connection.
+    fn spawn_bg(&mut self, future: impl Future<Output = ()> + Send + 'static) {
+        self.0.spawn_bg(async { panics::contain("name server", future).await.unwrap_or(()) });
+    }
+}
+
 impl RuntimeProvider for TaggedSockets {
-    type Handle = TokioHandle;
+    type Handle = Self;
     type Timer = TokioTime;
     type Udp = UdpSocket;
     type Tcp = AsyncIoTokioAsStd<TcpStream>;
 
-    fn create_handle(&self) -> TokioHandle {
-        self.0.clone()
+    fn create_handle(&self) -> Self {
+        self.clone()
     }
 
     /// No server of a probe is configured with a local address.

@@ -3,7 +3,7 @@
 //!
 //! This crate accepts connections within limits, and checks incoming HTTP requests. It decides how
 //! many file descriptors the connections may use. It writes the log and the metrics for Prometheus,
-//! and ends the process after any panic. It also follows the host's trusted roots.
+//! and decides what a panic does. It also follows the host's trusted roots.
 
 pub mod beat;
 mod coalescing_stream;

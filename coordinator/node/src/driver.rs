@@ -176,6 +176,7 @@ impl ReplicaThread {
             let has_work = more || !events.is_empty() || !self.backups.is_empty();
             events.splice(..0, held);
             let began = Instant::now();
+            probity_server::panics::panic_if_tested("replica");
             more = self.step(events)?;
             if has_work {
                 ticks.put_off(self.driver.ticks_to_spare());

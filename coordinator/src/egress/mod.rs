@@ -5,6 +5,7 @@
 //! resolves names itself, so there the policy sees only what this host can resolve.
 
 mod body;
+mod boundary;
 mod proxy;
 mod tls;
 
@@ -19,6 +20,7 @@ use reqwest::{ClientBuilder, Url, redirect};
 use tokio::sync::OnceCell;
 
 pub(crate) use body::read_limited;
+pub(crate) use boundary::attempt;
 pub(crate) use proxy::Proxy;
 pub(crate) use tls::TlsTexts;
 
@@ -39,9 +41,12 @@ impl Policy {
         self.0.check(address)
     }
 
-    /// Checks a URL against the policy if its host is an IP address. A host name passes here, and
-    /// is checked when it is resolved.
+    /// Checks the scheme of a URL, and its host if that is an IP address. A host name passes here,
+    /// and is checked when it is resolved. The error does not quote the URL, which may be a secret.
     pub(crate) fn check_url(self, url: &reqwest::Url) -> Result<(), String> {
+        if !is_http(url) {
+            return Err("invalid URL: expected http:// or https://".to_owned());
+        }
         let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
         host.parse().map_or(Ok(()), |ip| self.check(ip))
     }
@@ -175,6 +180,11 @@ impl Clients {
     }
 }
 
+/// Whether a URL has the scheme `http` or `https`.
+pub(crate) fn is_http(url: &Url) -> bool {
+    matches!(url.scheme(), "http" | "https")
+}
+
 /// Encodes a value for a query or a form.
 pub(crate) fn encode(value: &str) -> String {
     use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
@@ -217,6 +227,20 @@ mod tests {
         ] {
             let checked = policy.check_url(&url.parse().expect("a URL"));
             assert!(checked.is_err_and(|m| m.contains("is not allowed")), "{url}");
+        }
+    }
+
+    #[test]
+    fn only_http_urls_are_accepted() {
+        let nested = format!("{}https://hooks.test/", "blob:".repeat(20_000));
+        let proxy = Proxy::new("http://proxy.test:3128", None, &[]).expect("a URL");
+        for text in [&nested, "ftp://hooks.test/", "file:///etc/hosts", "hooks.test:443/path"] {
+            let url = text.parse().expect("a URL");
+
+            let checked = Policy(AddressPolicy::Anywhere).check_url(&url);
+
+            assert_eq!(checked, Err("invalid URL: expected http:// or https://".to_owned()));
+            assert!(!proxy.applies_to(&url));
         }
     }
 

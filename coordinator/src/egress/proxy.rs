@@ -42,6 +42,9 @@ impl Proxy {
     /// Whether a request to `url` goes through the proxy. Requests to the proxy's own name always
     /// do, because the address policy lets a client connect to that name.
     pub(super) fn applies_to(&self, url: &Url) -> bool {
+        if !matches!(url.scheme(), "http" | "https") {
+            return false;
+        }
         let origin = url.origin().ascii_serialization().parse();
         url.domain().is_some_and(|name| Some(name) == self.url.domain())
             || origin.is_ok_and(|origin| self.matcher.intercept(&origin).is_some())

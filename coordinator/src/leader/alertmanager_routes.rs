@@ -7,6 +7,7 @@ use probity_coordinator_node::tasks::run_blocking;
 use probity_input::Node;
 use probity_input::tree::{self, Remaining};
 use probity_proto::v1::OnwardRoute;
+use probity_server::panics;
 
 use crate::notify::http_endpoint::HttpEndpoint;
 
@@ -35,7 +36,8 @@ pub(super) async fn read<T: Send + 'static>(
     let status = replica.get("status").await.map_err(|failure| failure.text)?;
     let text = status["config"]["original"].as_str().ok_or("its status has no configuration")?;
     let text = text.to_owned();
-    run_blocking(move || look(&Routes::parse(&text)?)).await.map_err(|e| e.to_string())?
+    let parse = move || panics::contain_call("receiver", || look(&Routes::parse(&text)?));
+    run_blocking(parse).await.map_err(|e| e.to_string())?.map_err(|e| e.to_string())?
 }
 
 impl Routes {

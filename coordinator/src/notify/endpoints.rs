@@ -35,7 +35,7 @@ use super::receiver_clocks::ReceiverClocks;
 use super::receiver_secrets::Reader;
 use super::receivers::{Accepted, Address, Body, HttpAddress, Kind, Message, kind};
 use super::smtp::{MailServer, Proof};
-use crate::egress::{Egress, host_of};
+use crate::egress::{self, Egress, host_of};
 use crate::secrets::Secrets;
 
 /// Maximum number of unusable receivers that are reported per namespace. The whole list also has a
@@ -150,7 +150,7 @@ impl Endpoints {
                 let (receiver, message, settled) = &*shared;
                 endpoints.send((kind(receiver), &endpoint), message, settled, &hidden).await
             };
-            sent.spawn(send.instrument(replica));
+            sent.spawn(egress::attempt("receiver", send).instrument(replica));
         }
         let (mut accepted, mut failed) = (None, None);
         while let Some(one) = sent.join_next().await {
@@ -248,7 +248,9 @@ impl Endpoints {
                 Endpoint::Http(http) => {
                     reachability::connect(&http.egress, &parse_url(&http.url)?, &http.tls).await
                 }
-                Endpoint::Mail(server) => self.connect_mail(server, &hidden).await,
+                Endpoint::Mail(server) => {
+                    egress::attempt("receiver", self.connect_mail(server, &hidden)).await
+                }
             };
             if result.is_ok() {
                 break;

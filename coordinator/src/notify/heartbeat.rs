@@ -30,8 +30,9 @@ use probity_proto::v1::{OutboxRecord, WarningKind};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use super::http_endpoint::parse_url;
 use crate::config::HeartbeatConfig;
-use crate::egress::cause;
+use crate::egress::{attempt, cause};
 use crate::member_group::Group;
 use crate::notify::endpoints::Endpoints;
 use crate::notify::notifications;
@@ -191,7 +192,8 @@ async fn send_heartbeat(
     endpoints: &Endpoints,
 ) -> Result<(), Missed> {
     check_alerting(node, config, urgent, endpoints).await.map_err(Missed::Withheld)?;
-    call(client, &config.url_secret_ref, endpoints).await.map_err(Missed::CallFailed)
+    let called = attempt("receiver", call(client, &config.url_secret_ref, endpoints)).await;
+    called.map_err(Missed::CallFailed)
 }
 
 async fn check_alerting(
@@ -225,7 +227,11 @@ async fn check_alerting(
 /// Calls the URL in the secret `name`.
 async fn call(client: &reqwest::Client, name: &str, endpoints: &Endpoints) -> Result<(), String> {
     let url = probity_rpc::secrets::not_empty(name, endpoints.secrets.read(name).await?)?;
-    let sent = client.post(url.trim()).send().await.and_then(reqwest::Response::error_for_status);
+    let sent = client
+        .post(parse_url(url.trim())?)
+        .send()
+        .await
+        .and_then(reqwest::Response::error_for_status);
     sent.map(|_| ()).map_err(|e| format!("the call failed: {}", cause(&e.without_url())))
 }
 

@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::failure::{Failure, Fate};
 use super::receivers::{Body, Message};
 use super::signature::SigningKeys;
-use crate::egress::{Egress, TlsTexts, cause};
+use crate::egress::{self, Egress, TlsTexts, cause, is_http};
 
 /// Maximum number of bytes of a receiver's answer that an error message quotes.
 const ANSWER_BYTES_MAX: usize = 512;
@@ -48,7 +48,12 @@ pub(crate) struct HttpEndpoint {
 
 /// Parses a URL. The error does not contain the URL, which may be a secret.
 pub(crate) fn parse_url(url: &str) -> Result<reqwest::Url, String> {
-    url.parse().map_err(|e| format!("invalid receiver URL: {e} (expected http://host:port/path)"))
+    let invalid = |why| format!("invalid receiver URL: {why} (expected http://host:port/path)");
+    match url.parse() {
+        Ok(url) if is_http(&url) => Ok(url),
+        Ok(_) => Err(invalid("its scheme is not http or https".to_owned())),
+        Err(error) => Err(invalid(error.to_string())),
+    }
 }
 
 impl HttpEndpoint {
@@ -78,8 +83,11 @@ impl HttpEndpoint {
     /// Reads a JSON document. `path` is relative to the endpoint's URL.
     pub(crate) async fn get(&self, path: &str) -> Result<Value, Failure> {
         let url = parse_url(&self.url)?.join(path).map_err(|e| e.to_string())?;
-        let request = self.request(reqwest::Method::GET, url).await?;
-        json(execute(request.timeout(READ_TIMEOUT)).await?).await
+        let read = async {
+            let request = self.request(reqwest::Method::GET, url).await?;
+            json(execute(request.timeout(READ_TIMEOUT)).await?).await
+        };
+        egress::attempt("receiver", read).await
     }
 
     /// Begins the request for a message, with its method and its URL.

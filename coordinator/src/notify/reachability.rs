@@ -13,7 +13,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-use crate::egress::{Egress, Policy, Proxy, TlsTexts};
+use crate::egress::{Egress, Policy, Proxy, TlsTexts, attempt};
 
 /// Limit for the head of a proxy's answer to CONNECT.
 const HEAD_BYTES_MAX: usize = 8 << 10;
@@ -32,7 +32,7 @@ pub(super) async fn connect(
     tls: &TlsTexts,
 ) -> Result<(), String> {
     let ((host, port), is_secure) = (host_and_port(url), url.scheme() == "https");
-    let connected = tokio::time::timeout(CONNECT_TIMEOUT, async {
+    let connect = async {
         let stream = match egress.proxy_for(url) {
             None => open(egress.policy, host, port).await?,
             Some(proxy) => {
@@ -47,7 +47,8 @@ pub(super) async fn connect(
             return Ok(());
         }
         secure(stream, host, port, tls).await.map(drop)
-    });
+    };
+    let connected = tokio::time::timeout(CONNECT_TIMEOUT, attempt("receiver", connect));
     let seconds = CONNECT_TIMEOUT.as_secs();
     connected
         .await

@@ -315,6 +315,12 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn blank_line_in_the_response_to_ehlo_is_ignored() {
+        let accepted = send_with(&[("EHLO", "250-hello\r\n250- \r\n250 AUTH PLAIN")]).await;
+        assert_eq!(accepted.expect("accepted").status, 250);
+    }
+
+    #[tokio::test]
     async fn only_a_deferred_recipient_is_left_for_the_next_attempt() {
         let grey = send_with(&[("RCPT TO:<b", "451 4.7.1 later")]).await.expect("accepted");
         assert_eq!(grey.unfinished, Some(["a@example.com".to_owned()].into()));

@@ -8,7 +8,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use reqwest::{Method, RequestBuilder, StatusCode};
 use serde_json::Value;
 
-use crate::egress::{cause, encode, read_limited};
+use crate::egress::{attempt, cause, encode, read_limited};
 
 /// The directory in which a pod finds its service account.
 const ACCOUNT_DIR: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
@@ -128,12 +128,15 @@ impl ApiServer {
         request: RequestBuilder,
     ) -> Result<(StatusCode, Value), String> {
         let failed = |e| format!("cannot reach Kubernetes at {}: {}", self.account.url, cause(&e));
-        let mut response = request.send().await.map_err(failed)?;
-        let read = read_limited(&mut response, ANSWER_BYTES_MAX).await;
-        let Some(body) = read.map_err(failed)? else {
+        let read = async {
+            let mut response = request.send().await.map_err(failed)?;
+            let body = read_limited(&mut response, ANSWER_BYTES_MAX).await.map_err(failed)?;
+            Ok::<_, String>((response.status(), body))
+        };
+        let (status, body) = attempt("data source", read).await?;
+        let Some(body) = body else {
             return Err(format!("Kubernetes sent more than {ANSWER_BYTES_MAX} bytes"));
         };
-        let status = response.status();
         let object = serde_json::from_slice(&body)
             .map_err(|_| format!("Kubernetes returned {status}, but not in JSON"))?;
         Ok((status, object))

@@ -53,6 +53,8 @@ probity_server::metrics! {
         "Spans that were dropped; the label `trace` is `failed` for work that ended in an error.";
     DROPPED_LINES: Counter "probity_dropped_log_lines_total" []
         "Lines that were dropped because the reader of the log was too slow.";
+    PANICS: Counter "probity_contained_panics_total" []
+        "Panics that failed one attempt to reach a receiver or a data source. Each is a bug.";
 }
 
 probity_server::metrics! {
@@ -113,6 +115,7 @@ pub(crate) async fn scrape(node: &Node, connections: &Connections) -> Result<Str
     out.set(&WAITING_SPANS, spans.waiting as f64);
     out.add(&DROPPED_SPANS, spans.dropped_by_label());
     out.set(&DROPPED_LINES, probity_server::log::count_dropped());
+    out.set(&PANICS, probity_server::panics::count_contained());
     if status.role == Role::Leader {
         out.set(&VIOLATIONS, violations as f64);
         cluster(node, &mut out).await?;

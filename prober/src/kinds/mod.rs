@@ -24,6 +24,7 @@ use probity_proto::reason::Class;
 use probity_proto::v1::check_kind::Kind;
 use probity_proto::v1::{AddressFamily, CheckKind, CheckSpec, NetOptions, Reason};
 use probity_rpc::redact::Redactor;
+use probity_server::panics;
 pub use probity_session::Phase;
 use tokio::time::Instant;
 
@@ -31,7 +32,7 @@ use crate::run::memory::{admit_run, describe_run_limit};
 pub use crate::run::memory::{is_memory_scarce, runs_max};
 use crate::run::pool::Holder;
 use crate::run::stalls::Stalls;
-use crate::run::{Attempt, Failure, Procedure, oddities, outcome_rules};
+use crate::run::{Attempt, Failure, Procedure, TARGET, oddities, outcome_rules};
 pub use crate::run::{ContextConfig, Hop, ProbeContext, RunInfo, RunResult};
 use crate::telemetry::trace::{self, KindSpan};
 use crate::tls::{Effects, Fallback};
@@ -195,13 +196,9 @@ async fn trace_path(
     let bad = result.reason.class() == Class::Bad;
     if context.bad_checks.turned(info.check, bad) {
         let default = NetOptions::default();
-        result.path = icmp::path_of_bad(
-            context,
-            spec.net.as_deref().unwrap_or(&default),
-            check,
-            &result.peer,
-        )
-        .await;
+        let net = spec.net.as_deref().unwrap_or(&default);
+        let path = Box::pin(icmp::path_of_bad(context, net, check, &result.peer));
+        result.path = panics::contain(TARGET, path).await.unwrap_or_default();
     }
     if !result.path.is_empty() {
         result.facts.push(("icmp.path", icmp::path_text(&result.path)));
@@ -318,9 +315,12 @@ async fn run_kind(
         attempt.begin_tries(kind.map_or(Effects::None, |kind| runnable(kind).effects()));
     loop {
         let outcome = match procedure {
-            Some(procedure) => procedure.run(attempt).await,
-            None => try_kind(attempt, kind).await,
+            Some(procedure) => panics::contain(TARGET, procedure.run(attempt)).await?,
+            None => panics::contain(TARGET, try_kind(attempt, kind)).await?,
         };
+        if outcome.is_err() {
+            attempt.own_work.check_tasks()?;
+        }
         if let Some(outcome) = tries.conclude(attempt, outcome) {
             return outcome.and_then(|()| oddities::apply_fail_on(fail_on, &attempt.oddities));
         }

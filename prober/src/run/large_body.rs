@@ -6,8 +6,10 @@ use std::time::Duration;
 
 use probity_proto::units::format_duration;
 use probity_proto::v1::Reason;
+use probity_server::panics;
 use tokio::time::{Instant, timeout_at};
 
+use super::TARGET;
 use super::{Attempt, Failure};
 
 /// A margin for runs that must wait for their turn to process a large body. It has two uses:
@@ -48,7 +50,7 @@ impl Attempt<'_> {
         };
         // The permit is released when the work ends, even if the run has stopped waiting for it.
         let working = tokio::task::spawn_blocking(move || {
-            let done = work();
+            let done = panics::contain_call(TARGET, work);
             drop(permit);
             done
         });
@@ -62,7 +64,7 @@ impl Attempt<'_> {
         } else {
             working.await
         };
-        done.map_err(failed)
+        Ok(done.map_err(failed)??)
     }
 
     /// Returns an `Overloaded` failure if the run waited too long for its turn to process large

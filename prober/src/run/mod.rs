@@ -36,3 +36,6 @@ pub use hop::Hop;
 pub(crate) use probity_resources::oddity::Oddity;
 pub(crate) use procedure::Procedure;
 pub use result::{RunInfo, RunResult};
+
+/// The peer that the log names if a panic fails an attempt.
+pub(crate) const TARGET: &str = "target";

@@ -10,13 +10,16 @@
 
 use std::cell::Cell;
 use std::pin::Pin;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
 use nix::time::{ClockId, clock_gettime};
+use probity_server::panics;
 use tokio::task::JoinHandle;
+
+use super::TARGET;
 
 /// If one poll of a future lasts at least this long, the prober asks the kernel how much processor
 /// time the thread has used.
@@ -45,11 +48,17 @@ pub(crate) fn read_thread_time() -> Duration {
 
 /// Adds up the processor time of some tasks.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct WorkClock(Arc<AtomicU64>);
+pub(crate) struct WorkClock(Arc<Tasks>);
+
+#[derive(Debug, Default)]
+struct Tasks {
+    time_ns: AtomicU64,
+    has_panicked: AtomicBool,
+}
 
 impl WorkClock {
     fn total(&self) -> Duration {
-        Duration::from_nanos(self.0.load(Ordering::Relaxed))
+        Duration::from_nanos(self.0.time_ns.load(Ordering::Relaxed))
     }
 
     /// Wraps a future, so that the processor time of its polls is added to this clock.
@@ -57,12 +66,19 @@ impl WorkClock {
         Measured { future, clock: self.clone() }
     }
 
-    /// Starts a task whose processor time is added to this clock.
+    /// Starts a task whose processor time is added to this clock. After a panic, the task returns
+    /// the default value.
     pub(crate) fn spawn<F>(&self, future: F) -> JoinHandle<F::Output>
     where
-        F: Future<Output: Send + 'static> + Send + 'static,
+        F: Future<Output: Default + Send + 'static> + Send + 'static,
     {
-        tokio::spawn(self.measure(Box::pin(future)))
+        let tasks = self.0.clone();
+        let measured = self.measure(Box::pin(future));
+        tokio::spawn(async move {
+            let done = panics::contain(TARGET, measured).await;
+            tasks.has_panicked.fetch_or(done.is_err(), Ordering::Relaxed);
+            done.unwrap_or_default()
+        })
     }
 
     fn time<T>(&self, work: impl FnOnce() -> T) -> T {
@@ -72,7 +88,7 @@ impl WorkClock {
         if took >= LONG_POLL {
             took = took.min(read_thread_time());
         }
-        self.0.fetch_add(took.as_nanos() as u64, Ordering::Relaxed);
+        self.0.time_ns.fetch_add(took.as_nanos() as u64, Ordering::Relaxed);
         done
     }
 }
@@ -99,7 +115,7 @@ where
     F: Future<Output: Send + 'static> + Send + 'static,
 {
     fn execute(&self, future: F) {
-        drop(self.spawn(future));
+        self.spawn(async { drop(future.await) });
     }
 }
 
@@ -124,6 +140,17 @@ impl OwnWork {
         if known.into_iter().all(|clock| !Arc::ptr_eq(&clock.0, &connection.0)) {
             reused.push((connection.clone(), connection.total()));
         }
+    }
+
+    /// Fails if a task of the attempt's connections has panicked. Its end would otherwise look like
+    /// a connection that the target has broken.
+    pub(crate) fn check_tasks(&self) -> Result<(), panics::Panicked> {
+        let reused = self.reused.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut clocks = reused.iter().map(|(clock, _)| clock).chain([&self.clock]);
+        if clocks.any(|clock| clock.0.has_panicked.load(Ordering::Relaxed)) {
+            return Err(panics::Panicked);
+        }
+        Ok(())
     }
 
     /// Returns the processor time that this attempt has used so far. If the attempt reuses a
@@ -174,5 +201,16 @@ mod tests {
         work_of_connection().await;
         assert!(work.total() >= BUSY, "{work:?}");
         assert_eq!(work.total(), connection.total() - work.reused.lock().expect("a lock")[0].1);
+    }
+
+    #[tokio::test]
+    async fn panic_of_a_connection_is_known_to_the_attempts_that_use_it() {
+        let [opener, reuser, other] = <[OwnWork; 3]>::default();
+        reuser.include(&opener.clock);
+
+        let ended = opener.clock.spawn(async { assert_eq!("a response", "") }).await;
+
+        assert!(ended.is_ok(), "{ended:?}");
+        assert_eq!([opener, reuser, other].map(|w| w.check_tasks().is_err()), [true, true, false]);
     }
 }

@@ -11,6 +11,7 @@ use probity_proto::check::CheckName;
 use probity_proto::endpoint::rate_limit_key;
 use probity_proto::reason::Class;
 use probity_proto::v1::{CheckSpec, Reason, SecondLook};
+use probity_server::panics;
 use probity_session::SharedLimiter;
 use probity_session::looks::{Address, Pace, Watch};
 use tokio::sync::Notify;
@@ -19,7 +20,7 @@ use super::plan;
 use super::take::{Cost, Past, Subject, take};
 use super::usual::Usual;
 use crate::run::memory::is_memory_scarce;
-use crate::run::{ProbeContext, RunInfo, RunResult};
+use crate::run::{ProbeContext, RunInfo, RunResult, TARGET};
 use crate::telemetry::health::{Health, LookOutcome};
 
 #[derive(Debug, Default)]
@@ -93,8 +94,10 @@ impl Looks {
         tokio::spawn(async move {
             let subject =
                 Subject { check: &check, spec: &spec, run: &run, past, pace, ended_at_us };
-            let (look, cost) = take(&ending.looks.context, &subject, &plan).await;
-            ending.set(SecondLook { n, ..look }, cost);
+            let taken = panics::contain(TARGET, take(&ending.looks.context, &subject, &plan)).await;
+            if let Ok((look, cost)) = taken {
+                ending.set(SecondLook { n, ..look }, cost);
+            }
         });
         is_awaited
     }

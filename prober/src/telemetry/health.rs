@@ -56,6 +56,8 @@ probity_server::metrics! {
         "Spans that were dropped; the label `trace` is `failed` for a bad run.";
     DROPPED_LINES: Counter "probity_prober_dropped_log_lines_total" [prober]
         "Lines that were dropped because the reader of the log was too slow.";
+    PANICS: Counter "probity_prober_contained_panics_total" [prober]
+        "Panics that failed one attempt to probe a target. Each is a bug.";
 }
 
 /// Upper bounds of the duration buckets, in microseconds. They cover 1 ms to 10 s, the usual
@@ -233,6 +235,7 @@ impl Health {
         let dropped = spans.dropped_by_label();
         out.add(&DROPPED_SPANS, dropped.map(|([trace, reason], n)| ([prober, trace, reason], n)));
         out.add(&DROPPED_LINES, [([prober], probity_server::log::count_dropped())]);
+        out.add(&PANICS, [([prober], probity_server::panics::count_contained())]);
         add_readings(&mut out, prober, &shown.readings);
         out.into_text()
     }

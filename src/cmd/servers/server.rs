@@ -49,7 +49,7 @@ pub(crate) fn stop_on_signal() -> CancellationToken {
     stop
 }
 
-/// The first steps of every server: sets up logging and tracing, makes any panic end the process,
+/// The first steps of every server: sets up logging and tracing, makes a panic end the process,
 /// and raises the limit of open files. Of several servers in one process, the first call counts.
 pub(crate) fn begin(log_level: &str, otel: &Otel) {
     static BEGUN: std::sync::Once = std::sync::Once::new();

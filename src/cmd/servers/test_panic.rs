@@ -2,7 +2,8 @@
 //! cannot be made to panic.
 //!
 //! `PROBITY_TEST_PANIC` names a file. A test writes `thread`, `task` or `blocking` into this file,
-//! to cause a panic in a thread, an async task or a blocking task.
+//! to cause a panic in a thread, an async task or a blocking task. Other words are for
+//! `panics::panic_if_tested`.
 
 use std::time::Duration;
 

@@ -3,6 +3,7 @@
 mod acknowledgements;
 mod annotations;
 mod any_member;
+mod contained_panics;
 mod heartbeat;
 mod incident_commands;
 mod incidents;

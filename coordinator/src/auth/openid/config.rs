@@ -34,7 +34,7 @@ impl OpenIdConfig {
     /// tokens in plain text.
     pub(super) fn endpoint(&self, text: &str) -> Option<Url> {
         let issuer = Url::parse(&self.issuer).ok()?;
-        Url::parse(text).ok().filter(|url| is_https(url) || !is_https(&issuer))
+        Url::parse(text).ok().filter(|url| is_https(url) || url.scheme() == issuer.scheme())
     }
 }
 

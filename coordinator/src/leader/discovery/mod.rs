@@ -35,7 +35,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::{Instrument, Span, info_span, instrument};
 
-use crate::egress::Policy;
+use crate::egress::{Policy, attempt};
 use crate::secrets::Secrets;
 
 /// Maximum number of sources that are queried at the same time.
@@ -265,7 +265,7 @@ async fn find_targets(
         };
         sources.parse(targets).instrument(info_span!(target: WORK, "read the targets")).await
     };
-    let asked = tokio::time::timeout(TIMEOUT, targets).await;
+    let asked = tokio::time::timeout(TIMEOUT, attempt("data source", targets)).await;
     asked.unwrap_or_else(|_| Err(format!("no response within {} s", TIMEOUT.as_secs())))
 }
 

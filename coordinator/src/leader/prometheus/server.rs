@@ -17,7 +17,7 @@ use reqwest::StatusCode;
 
 use super::answer::{self, Failure, FailureKind, Found};
 use super::grid::Grid;
-use crate::egress::{cause, encode, host_of, read_limited};
+use crate::egress::{attempt, cause, encode, host_of, read_limited};
 use crate::notify::http_endpoint::{HttpEndpoint, asked_pause};
 use crate::notify::mail_token::{TokenRequest, Tokens};
 use crate::notify::receiver_secrets::Reader;
@@ -177,7 +177,8 @@ impl Server {
 
     /// `ahead_us` converts the dates of samples to the log times of a ledger.
     async fn ask(&self, request: Request, ahead_us: i64) -> Result<Found, Failure> {
-        let mut found = self.fetch(&request).await.map_err(|Failure { kind, text }| {
+        let fetched = attempt("data source", self.fetch(&request)).await;
+        let mut found = fetched.map_err(|Failure { kind, text }| {
             let text = format!("{}: {}", self.name, printable(&self.hidden.text(text)));
             Failure { kind, text }
         })?;

@@ -10,10 +10,12 @@ use cel::common::ast::{CallExpr, EntryExpr, Expr, LiteralValue, operators};
 use cel::common::types::{CelBool, CelDouble, CelList, CelMap, CelMapKey, CelNull, CelString};
 use cel::common::value::Val;
 use cel::{Context, Env, IdedExpr};
+use probity_server::panics;
 use serde_json::Value;
 
 use super::bounds;
 use super::refusal::Refusal;
+use crate::run::TARGET;
 
 /// Limit for the text of an expression.
 const TEXT_BYTES_MAX: usize = 16 << 10;
@@ -76,7 +78,8 @@ impl Program {
 fn on_large_stack<T: Send>(work: impl FnOnce() -> T + Send) -> Option<T> {
     std::thread::scope(|scope| {
         let thread = std::thread::Builder::new().stack_size(STACK_BYTES);
-        thread.spawn_scoped(scope, work).ok()?.join().ok()
+        let work = || panics::contain_call(TARGET, work).ok();
+        thread.spawn_scoped(scope, work).ok()?.join().ok()?
     })
 }
 

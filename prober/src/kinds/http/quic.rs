@@ -78,7 +78,7 @@ impl quinn::Runtime for WorkClock {
     }
 
     fn spawn(&self, future: Pin<Box<dyn Future<Output = ()> + Send>>) {
-        tokio::spawn(self.measure(future));
+        WorkClock::spawn(self, future);
     }
 
     fn wrap_udp_socket(&self, socket: std::net::UdpSocket) -> io::Result<Arc<dyn AsyncUdpSocket>> {

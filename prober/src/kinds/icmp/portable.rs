@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
 use probity_proto::v1::{IcmpCheck, TraceProtocol};
+use probity_server::panics;
 use socket2::{Domain, Protocol, Socket, Type};
 use surge_ping::{AsyncSocket, Config, ICMP};
 use tokio::sync::mpsc;
@@ -17,6 +18,7 @@ use tokio::task::JoinSet;
 
 use super::interface::{EVENTS_PER_PACKET, Event, EventKind, PacketOptions, Stamps};
 use super::packet::{self, Echo, IcmpMessage};
+use crate::run::TARGET;
 
 const PACKET_BYTES_MAX: usize = 1 << 16;
 
@@ -162,7 +164,8 @@ impl Line {
     async fn read(self: Arc<Line>, events: mpsc::Sender<Event>) {
         let mut buffer = vec![0; PACKET_BYTES_MAX];
         while let Ok((bytes, from)) = self.socket.recv_from(&mut buffer).await {
-            if let Some(event) = self.event_of(&buffer[..bytes], from.ip()) {
+            let parse = || self.event_of(&buffer[..bytes], from.ip());
+            if let Ok(Some(event)) = panics::contain_call(TARGET, parse) {
                 let _ = events.try_send(event);
             }
         }

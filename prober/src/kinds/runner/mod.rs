@@ -21,9 +21,12 @@ use probity_proto::runner::{GRACE_US, WAIT_US_MAX};
 use probity_proto::v1::check_kind::Kind;
 use probity_proto::v1::{BrowserCheck, CheckSpec, CommandCheck, DrillMode, Reason};
 use probity_runner::{Choice, Miss, Order, Report, Work};
+use probity_server::panics;
 use tokio::time::Instant;
 
-use crate::run::{Attempt, Failure, ProbeContext, RunInfo, RunResult, oddities, outcome_rules};
+use crate::run::{
+    Attempt, Failure, ProbeContext, RunInfo, RunResult, TARGET, oddities, outcome_rules,
+};
 use hosts::Hosts;
 
 /// `probe -f` starts all its runs at once, so they may wait longer than planned runs.
@@ -67,7 +70,8 @@ pub(super) async fn run(
     let net = spec.net.clone().unwrap_or_default();
     let mut attempt = Attempt::new(context, &net, start, span);
     attempt.namespace = CheckName::parse(info.check).map_or("", |name| name.namespace);
-    let mut result = match carry_out(&attempt, spec, task, info).await {
+    let done = panics::contain(TARGET, carry_out(&attempt, spec, task, info)).await;
+    let mut result = match done.unwrap_or_else(|panicked| Err(panicked.into())) {
         Ok(result) => result,
         Err(failure) => return attempt.result(Err(failure), (Duration::ZERO, Vec::new())),
     };

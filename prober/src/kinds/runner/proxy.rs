@@ -19,12 +19,14 @@ use hyper::service::service_fn;
 use hyper::upgrade::OnUpgrade;
 use hyper::{client, server};
 use hyper_util::rt::TokioIo;
+use probity_server::panics;
 use socket2::SockRef;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 
 use crate::net::TcpConnection;
+use crate::run::TARGET;
 
 /// Limit for the connections of one journey. Further ones wait. Chromium has the same limit.
 pub(super) const CONNECTIONS_MAX: usize = 256;
@@ -55,7 +57,8 @@ pub(super) async fn serve(listener: std::net::TcpListener, dials: mpsc::Sender<D
         }
         match listener.accept().await {
             Ok((browser, _)) => {
-                connections.spawn(serve_connection(browser, dials.clone()));
+                connections
+                    .spawn(panics::contain(TARGET, serve_connection(browser, dials.clone())));
             }
             Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
             Err(error) => return error,
@@ -119,7 +122,7 @@ async fn forward(
         .handshake(TokioIo::new(target))
         .await?;
     // The task ends when the request and its response are dropped.
-    tokio::spawn(connection);
+    tokio::spawn(panics::contain(TARGET, connection));
     Ok(sender.send_request(request).await?.map(Either::Left))
 }
 

@@ -177,3 +177,22 @@ async fn http_version_is_negotiated_or_forced() {
     assert_reason(&again, Reason::Good);
     assert_eq!(phase_names(&again.phases), ["request", "first_byte", "transfer"]);
 }
+
+#[tokio::test]
+async fn empty_data_frames_between_chunks_are_accepted() {
+    let server = serve(|stream, _| async move {
+        let mut connection = h2::server::handshake(stream).await.expect("a client");
+        while let Some(Ok((_, mut respond))) = connection.accept().await {
+            let mut body = respond.send_response(http::Response::new(()), false).expect("sent");
+            for chunk in ["0123456789".repeat(30), String::new()].iter().cycle().take(300) {
+                body.send_data(bytes::Bytes::from(chunk.clone()), false).expect("sent");
+            }
+            body.send_data(bytes::Bytes::new(), true).expect("sent");
+        }
+    })
+    .await;
+
+    let spec = format!("http: {{url: 'http://{server}/', version: 2}}");
+
+    assert_reasons(&[(spec, Reason::Good)]).await;
+}

@@ -8,10 +8,12 @@ use std::os::fd::AsRawFd;
 use nix::errno::Errno;
 use nix::sys::socket::{ControlMessageOwned, MsgFlags, MultiHeaders, SockaddrStorage, recvmmsg};
 use nix::sys::time::TimeSpec;
+use probity_server::panics;
 
 use super::socket::IcmpSocket;
 use crate::kinds::icmp::packet;
 use crate::kinds::icmp::packet::IcmpMessage;
+use crate::run::TARGET;
 
 /// Maximum number of messages that one system call reads.
 const BATCH_MAX: usize = 32;
@@ -70,11 +72,14 @@ impl Queue {
                     let Some(bytes) = message.iovs().next() else { continue };
                     let from = message.address.as_ref().and_then(ip_address);
                     let control = message.cmsgs().into_iter().flatten();
-                    if self.flags.contains(MsgFlags::MSG_ERRQUEUE) {
-                        parse_error_queue(socket, bytes, from, control, results);
-                    } else {
-                        parse_incoming(socket, bytes, from, control, results);
-                    }
+                    // All pings share this reader, so a panic must lose only one packet.
+                    let _ = panics::contain_call(TARGET, || {
+                        if self.flags.contains(MsgFlags::MSG_ERRQUEUE) {
+                            parse_error_queue(socket, bytes, from, control, results);
+                        } else {
+                            parse_incoming(socket, bytes, from, control, results);
+                        }
+                    });
                 }
                 (n, n == BATCH_MAX || !socket.raw)
             }
