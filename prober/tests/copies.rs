@@ -21,7 +21,7 @@ use crate::common::{answer, check, closed_port, fact, ok, read_request, serve};
 const PIN: &str = "pins: ['sha256/47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU=']";
 
 fn copies(address_policy: AddressPolicy) -> Copies {
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    probity_rpc::crypto::install();
     Copies::new(ContextConfig { address_policy, ..ContextConfig::default() })
 }
 

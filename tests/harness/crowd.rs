@@ -23,7 +23,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// Returns a TLS client configuration that trusts this certificate authority and has no client
 /// certificate.
 pub fn outsider(authority: &Path, protocols: &[&str]) -> Arc<ClientConfig> {
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    probity_rpc::crypto::install();
     let files = probity_rpc::tls::TlsFiles::new(authority);
     let mut config = files.client().expect("the authority's certificate");
     config.alpn_protocols = protocols.iter().map(|p| p.as_bytes().to_vec()).collect();

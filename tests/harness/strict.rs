@@ -303,16 +303,20 @@ pub fn strict_server(credential: &str, tls: Option<&Path>) -> (SocketAddr, Inbox
 
 /// The TLS configuration of a server with the certificate of coordinator c1.
 pub fn server_config(dir: &Path, demands_certificate: bool) -> Arc<rustls::ServerConfig> {
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    probity_rpc::crypto::install();
     let certificates = |file: &str| {
         let all = CertificateDer::pem_file_iter(dir.join(file)).expect("PEM");
         all.collect::<Result<Vec<_>, _>>().expect("certificates")
     };
     let mut roots = rustls::RootCertStore::empty();
     roots.add_parsable_certificates(certificates("c1/ca.crt"));
-    let builder = rustls::ServerConfig::builder();
+    let builder = probity_rpc::crypto::server_config();
     let builder = if demands_certificate {
-        let verifier = rustls::server::WebPkiClientVerifier::builder(Arc::new(roots)).build();
+        let verifier = rustls::server::WebPkiClientVerifier::builder_with_provider(
+            Arc::new(roots),
+            probity_rpc::crypto::provider().into(),
+        )
+        .build();
         builder.with_client_cert_verifier(verifier.expect("a verifier"))
     } else {
         builder.with_no_client_auth()

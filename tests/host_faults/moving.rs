@@ -54,9 +54,9 @@ fn play_kubernetes(account: &Path, replica: Arc<Mutex<&'static str>>) -> Command
     for (name, text) in [("ca.crt", &*own.cert.pem()), ("token", "test"), ("namespace", "shop")] {
         std::fs::write(account.join(name), text).expect("written");
     }
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    probity_rpc::crypto::install();
     let key = PrivateKeyDer::Pkcs8(own.signing_key.serialize_der().into());
-    let tls = rustls::ServerConfig::builder()
+    let tls = probity_rpc::crypto::server_config()
         .with_no_client_auth()
         .with_single_cert(vec![own.cert.der().clone()], key);
     Recorder::listen("127.0.0.1:6443", Some(Arc::new(tls.expect("a server"))), move |request| {

@@ -98,7 +98,7 @@ fn other_protocols_pass_the_http_proxy() {
 fn tls_error(server: SocketAddr, authority: &Authority) -> String {
     let mut roots = rustls::RootCertStore::empty();
     roots.add(authority.certificate.der().clone()).expect("a valid certificate");
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(probity_rpc::crypto::provider());
     let config = rustls::ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .expect("the versions")

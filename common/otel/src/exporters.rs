@@ -198,6 +198,7 @@ impl Signal {
 
 impl ClientCertificate {
     /// Whether both files can be parsed, and the key belongs to the certificate.
+    #[allow(deprecated, reason = "all of Probity uses this provider")]
     fn is_usable(&self) -> bool {
         let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&self.chain).collect();
         let (Ok(chain), Ok(key)) = (chain, PrivateKeyDer::from_pem_slice(&self.key)) else {

@@ -103,7 +103,7 @@ struct Verifier {
 
 impl Verifier {
     fn new(source: Arc<Source>, additional: RootCertStore) -> Verifier {
-        let algorithms = crypto::ring::default_provider().signature_verification_algorithms;
+        let algorithms = probity_rpc::crypto::provider().signature_verification_algorithms;
         Verifier { source, additional, algorithms }
     }
 }

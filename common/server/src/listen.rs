@@ -392,7 +392,7 @@ mod tests {
 
     use rustls::server::{ClientHello, ResolvesServerCert};
     use rustls::sign::CertifiedKey;
-    use rustls::{ClientConfig, ClientConnection, RootCertStore, ServerConfig};
+    use rustls::{ClientConnection, RootCertStore, ServerConfig};
     use tokio::io::AsyncWriteExt;
 
     use super::*;
@@ -428,7 +428,7 @@ mod tests {
     }
 
     fn client_hello() -> Vec<u8> {
-        let config = ClientConfig::builder()
+        let config = probity_rpc::crypto::client_config()
             .with_root_certificates(RootCertStore::empty())
             .with_no_client_auth();
         let name = "127.0.0.1".try_into().expect("a name");
@@ -443,14 +443,15 @@ mod tests {
     /// release the handshake only if the handshake runs elsewhere.
     #[tokio::test]
     async fn other_tasks_do_not_wait_for_handshakes() {
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        probity_rpc::crypto::install();
         let (begun_tx, mut begun) = mpsc::unbounded_channel();
         let (continued_tx, mut continued) = mpsc::unbounded_channel();
         let (allow, allowed) = blocking::channel();
         let resolver =
             Blocking { begun: begun_tx, continued: continued_tx, allowed: Mutex::new(allowed) };
-        let config =
-            ServerConfig::builder().with_no_client_auth().with_cert_resolver(Arc::new(resolver));
+        let config = probity_rpc::crypto::server_config()
+            .with_no_client_auth()
+            .with_cert_resolver(Arc::new(resolver));
         let tls = ServerTls::from_source(Arc::new(Arc::new(config)));
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("its address");

@@ -246,7 +246,7 @@ mod tests {
 
     #[tokio::test]
     async fn names_of_this_host_are_refused() {
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        probity_rpc::crypto::install();
         let client = client(Policy(AddressPolicy::Remote).into(), 3);
         let port = answer_once(String::new()).await.port();
         let error =
@@ -261,7 +261,7 @@ mod tests {
 
     #[tokio::test]
     async fn own_proxy_may_be_on_this_host_but_does_not_lead_to_it() {
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        probity_rpc::crypto::install();
         let port = answer_once("HTTP/1.1 204 OK\r\n\r\n".to_owned()).await.port();
         let except = ["localhost".to_owned(), ".internal.test".to_owned()];
         let mut proxy =
@@ -292,7 +292,7 @@ mod tests {
 
     #[tokio::test]
     async fn redirects_beyond_the_limit_are_not_followed() {
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        probity_rpc::crypto::install();
         let policy = Policy(AddressPolicy::LoopbackToo);
         for (redirects, status) in [(0, 307), (1, 200)] {
             let ok = "HTTP/1.1 200 OK\r\ncontent-length: 0\r\nconnection: close\r\n\r\n";

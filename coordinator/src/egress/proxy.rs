@@ -35,7 +35,7 @@ impl Proxy {
             credentials: login
                 .map(|(user, password)| STANDARD.encode(format!("{user}:{password}"))),
             is_trusted: false,
-            matcher: Matcher::builder().all(url.to_owned()).no(except.join(",")).build(),
+            matcher: Matcher::builder().all(url.to_owned()).no(except.join(",")).build_lossy(),
         })
     }
 

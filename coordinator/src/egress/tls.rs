@@ -23,7 +23,7 @@ impl TlsTexts {
                 return Err("the secret of ca has no certificate in PEM".to_owned());
             }
         }
-        let config = ClientConfig::builder()
+        let config = probity_rpc::crypto::client_config()
             .dangerous()
             .with_custom_certificate_verifier(host_roots::verifier(roots));
         if self.identity.is_empty() {

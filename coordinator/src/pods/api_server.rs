@@ -65,8 +65,8 @@ impl ApiServer {
         let namespace = read_account_file("namespace")?;
         let roots =
             probity_rpc::tls::TlsFiles::new(ACCOUNT_DIR).roots().map_err(|e| e.to_string())?;
-        let _ = rustls::crypto::ring::default_provider().install_default();
-        let tls = rustls::ClientConfig::builder().with_root_certificates(roots);
+        probity_rpc::crypto::install();
+        let tls = probity_rpc::crypto::client_config().with_root_certificates(roots);
         let client = reqwest::Client::builder()
             .tls_backend_preconfigured(tls.with_no_client_auth())
             .timeout(TIMEOUT)

@@ -21,7 +21,7 @@ use crate::egress::Policy;
 
 /// Returns the error with which the coordinator would refuse to start.
 pub async fn check(config: &CoordinatorConfig) -> Result<Report, StartError> {
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    probity_rpc::crypto::install();
     if let Some(files) = &config.tls {
         load_tls(&files.after_renewal(), config)?;
     }

@@ -85,7 +85,7 @@ async fn member_that_forms_its_own_cluster_answers_nobody_before() {
     std::fs::write(&file, text).expect("written");
     let config = CoordinatorConfig::load(&file, true).expect("valid");
     let config = CoordinatorConfig { auto_init: true, ..config };
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    probity_rpc::crypto::install();
     let common = Common::new(&config).await.expect("its clients");
     let listeners = Listeners::open(&config).await.expect("its ports");
     let address = listeners.grpc_addr.to_string();

@@ -143,7 +143,7 @@ async fn start_parts(
     config: CoordinatorConfig,
     stop: CancellationToken,
 ) -> Result<Running, StartError> {
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    probity_rpc::crypto::install();
     let common = Common::new(&config).await.map_err(StartError::Client)?;
     // The ports are still closed, so members that start together do not wait for each other.
     other_releases::check(&config, command_version()).await?;

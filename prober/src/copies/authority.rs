@@ -73,7 +73,7 @@ impl Authority {
             SelfSigned(_) => params.self_signed(&key)?,
         };
         let key = PrivateKeyDer::Pkcs8(key.serialize_der().into());
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(probity_rpc::crypto::provider());
         let mut config = ServerConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()?
             .with_no_client_auth()

@@ -104,7 +104,7 @@ mod tests {
     const FREE_LEN: usize = FREE_BYTES as usize;
 
     fn context() -> ProbeContext {
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        probity_rpc::crypto::install();
         ProbeContext::new(ContextConfig {
             address_policy: AddressPolicy::Anywhere,
             ..ContextConfig::default()

@@ -104,14 +104,13 @@ fn create((servers, ca_pem): &Servers) -> Result<Arc<Resolver>, String> {
     }
     let mut roots = rustls::RootCertStore::empty();
     crate::tls::add_pem(&mut roots, ca_pem).map_err(|e| format!("resolver.ca: {e}"))?;
-    let tls = rustls::ClientConfig::builder_with_provider(Arc::new(
-        rustls::crypto::ring::default_provider(),
-    ))
-    .with_safe_default_protocol_versions()
-    .map_err(|e| e.to_string())?
-    .dangerous()
-    .with_custom_certificate_verifier(host_roots::verifier(roots))
-    .with_no_client_auth();
+    let tls =
+        rustls::ClientConfig::builder_with_provider(Arc::new(probity_rpc::crypto::provider()))
+            .with_safe_default_protocol_versions()
+            .map_err(|e| e.to_string())?
+            .dangerous()
+            .with_custom_certificate_verifier(host_roots::verifier(roots))
+            .with_no_client_auth();
     Resolver::of_servers(servers, Some(&tls)).map(Arc::new)
 }
 

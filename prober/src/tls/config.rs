@@ -116,7 +116,7 @@ impl Caches {
                     .map_err(|e| Failure::new(Reason::Unsupported, format!("tls.ca {e}")))?,
             ),
         };
-        let provider = rustls::crypto::ring::default_provider();
+        let provider = probity_rpc::crypto::provider();
         let algorithms = provider.signature_verification_algorithms;
         let verifier = Arc::new(RecordingVerifier {
             judge: Judge { authorities, algorithms: algorithms.all, chains: self.chains.clone() },

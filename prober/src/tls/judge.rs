@@ -160,7 +160,7 @@ pub(crate) fn fuzz(bytes: &[u8]) {
     });
     let judge = Judge {
         authorities: AUTHORITIES.clone(),
-        algorithms: rustls::crypto::ring::default_provider().signature_verification_algorithms.all,
+        algorithms: probity_rpc::crypto::provider().signature_verification_algorithms.all,
         chains: Arc::new(Cache::new(1)),
     };
     let der = CertificateDer::from(bytes.to_vec());

@@ -38,7 +38,7 @@ pub(crate) async fn start_exporter_under(
     address_policy: AddressPolicy,
     text: &str,
 ) -> TestExporter {
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    probity_rpc::crypto::install();
     let dir = tempfile::tempdir().expect("a directory");
     let config = dir.path().join("blackbox.yml");
     std::fs::write(&config, text).expect("it can be written");

@@ -168,9 +168,13 @@ async fn client_certificates_are_sent_when_configured() {
     let identity = authority.issue("127.0.0.1");
     let mut roots = rustls::RootCertStore::empty();
     roots.add(identity.chain[1].clone()).expect("an authority");
-    let verifier =
-        rustls::server::WebPkiClientVerifier::builder(Arc::new(roots)).build().expect("a verifier");
-    let config = rustls::ServerConfig::builder()
+    let verifier = rustls::server::WebPkiClientVerifier::builder_with_provider(
+        Arc::new(roots),
+        probity_rpc::crypto::provider().into(),
+    )
+    .build()
+    .expect("a verifier");
+    let config = probity_rpc::crypto::server_config()
         .with_client_cert_verifier(verifier)
         .with_single_cert(identity.chain, identity.key)
         .expect("a configuration");

@@ -29,7 +29,7 @@ pub(crate) fn context_with(
     address_policy: AddressPolicy,
     secrets_dir: Option<PathBuf>,
 ) -> ProbeContext {
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    probity_rpc::crypto::install();
     ProbeContext::new(ContextConfig { address_policy, secrets_dir, ..ContextConfig::default() })
 }
 

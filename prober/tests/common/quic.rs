@@ -15,7 +15,7 @@ use super::tls::{Authority, Identity};
 const SEND_WINDOW_BYTES: u64 = 256 << 10;
 
 pub(crate) fn tls(identity: Identity, alpn: &[u8]) -> ServerConfig {
-    let mut config = ServerConfig::builder()
+    let mut config = probity_rpc::crypto::server_config()
         .with_no_client_auth()
         .with_single_cert(identity.chain, identity.key)
         .expect("a configuration");

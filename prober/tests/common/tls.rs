@@ -6,7 +6,6 @@ use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, DnType, ExtendedKeyUsagePurpose, IsCa,
     KeyPair, KeyUsagePurpose,
 };
-use rustls::ServerConfig;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use tokio_rustls::TlsAcceptor;
 
@@ -31,7 +30,7 @@ impl Identity {
 
 impl Authority {
     pub(crate) fn new() -> Authority {
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        probity_rpc::crypto::install();
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
@@ -80,7 +79,7 @@ impl Authority {
 }
 
 pub(crate) fn acceptor(identity: Identity, alpn: &[&[u8]]) -> TlsAcceptor {
-    let mut config = ServerConfig::builder()
+    let mut config = probity_rpc::crypto::server_config()
         .with_no_client_auth()
         .with_single_cert(identity.chain, identity.key)
         .expect("a configuration");

@@ -14,7 +14,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 const KIB: usize = 1 << 10;
 
 fn context_with_budget(bytes: usize) -> ProbeContext {
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    probity_rpc::crypto::install();
     ProbeContext::new(ContextConfig {
         address_policy: AddressPolicy::Anywhere,
         bodies_bytes_max: Some(bytes as u64),

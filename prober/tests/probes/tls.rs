@@ -36,7 +36,7 @@ async fn start_stapling_server(
     key: PrivateKeyDer<'static>,
     staple: Vec<u8>,
 ) -> SocketAddr {
-    let config = ServerConfig::builder()
+    let config = probity_rpc::crypto::server_config()
         .with_no_client_auth()
         .with_single_cert_with_ocsp(chain, key, staple)
         .expect("a configuration");
@@ -174,7 +174,7 @@ async fn pins_must_match_a_key_of_the_verified_chain() {
     let other = Authority::new();
     let impostor = other.issue("shop.test");
     let server_of = |chain, key| {
-        ServerConfig::builder()
+        probity_rpc::crypto::server_config()
             .with_no_client_auth()
             .with_single_cert(chain, key)
             .expect("a configuration")
@@ -216,7 +216,9 @@ async fn tls_version_limits_are_enforced() {
     let authority = Authority::new();
     let only = |version: &'static rustls::SupportedProtocolVersion| {
         let Identity { chain, key, .. } = authority.issue("shop.test");
-        let config = ServerConfig::builder_with_protocol_versions(&[version])
+        let config = ServerConfig::builder_with_provider(probity_rpc::crypto::provider().into())
+            .with_protocol_versions(&[version])
+            .expect("a supported version")
             .with_no_client_auth()
             .with_single_cert(chain, key);
         TlsAcceptor::from(Arc::new(config.expect("a configuration")))
@@ -255,8 +257,13 @@ impl ClientCertificates {
         let mut roots = rustls::RootCertStore::empty();
         roots.add(client.chain[1].clone()).expect("an authority");
         let Identity { chain, key, .. } = authority.issue("shop.test");
-        let verifier = WebPkiClientVerifier::builder(Arc::new(roots)).build().expect("a verifier");
-        let config = ServerConfig::builder()
+        let verifier = WebPkiClientVerifier::builder_with_provider(
+            Arc::new(roots),
+            probity_rpc::crypto::provider().into(),
+        )
+        .build()
+        .expect("a verifier");
+        let config = probity_rpc::crypto::server_config()
             .with_client_cert_verifier(verifier)
             .with_single_cert(chain, key)
             .expect("a configuration");

@@ -371,7 +371,7 @@ mod tests {
     #[test]
     fn interrupted_renewal_is_completed() {
         use crate::pki::{Authority, Checked, LIFETIME, Subject, new_serial};
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        crate::crypto::install();
         let (root_pem, root_key) = Authority::root(LIFETIME).expect("a root");
         let root = Authority::load(&root_pem, &root_key).expect("the root");
         let pair = || {

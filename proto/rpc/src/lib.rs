@@ -10,6 +10,7 @@ pub mod client;
 pub mod codec;
 pub mod config;
 mod connect;
+pub mod crypto;
 pub mod enrol;
 mod issued_by_probity;
 pub mod kept_secrets;

@@ -169,7 +169,7 @@ impl TlsFiles {
         let (Ok(chain), Ok(key)) = (self.certificates(self.certificate), self.key()) else {
             return false;
         };
-        rustls::sign::CertifiedKey::from_der(chain, key, &rustls::crypto::ring::default_provider())
+        rustls::sign::CertifiedKey::from_der(chain, key, &crate::crypto::provider())
             .is_ok_and(|pair| pair.keys_match().is_ok())
     }
 
@@ -255,10 +255,13 @@ impl TlsFiles {
     /// permissions later, on each request.
     pub fn server(&self, protocols: &[&str]) -> Result<ServerConfig, TlsError> {
         self.own()?;
-        let verifier = WebPkiClientVerifier::builder(self.roots()?)
-            .allow_unauthenticated()
-            .build()
-            .map_err(|e| TlsError::Unfit { path: self.path("ca.crt"), message: e.to_string() })?;
+        let verifier = WebPkiClientVerifier::builder_with_provider(
+            self.roots()?,
+            crate::crypto::provider().into(),
+        )
+        .allow_unauthenticated()
+        .build()
+        .map_err(|e| TlsError::Unfit { path: self.path("ca.crt"), message: e.to_string() })?;
         let mut chain = self.certificates(self.certificate)?;
         // The root is sent too, because a host that enrols only knows its fingerprint.
         for root in self.certificates("ca.crt")? {
@@ -266,7 +269,7 @@ impl TlsFiles {
                 chain.push(root);
             }
         }
-        let mut config = ServerConfig::builder()
+        let mut config = crate::crypto::server_config()
             .with_client_cert_verifier(verifier)
             .with_single_cert(chain, self.key()?)
             .map_err(|e| TlsError::Unfit {
@@ -284,7 +287,7 @@ impl TlsFiles {
     /// The configuration of a client. The certificate of the server must come from our authority,
     /// and contain the name or address to which the client connects.
     pub fn client(&self) -> Result<ClientConfig, TlsError> {
-        let builder = ClientConfig::builder().with_root_certificates(self.roots()?);
+        let builder = crate::crypto::client_config().with_root_certificates(self.roots()?);
         let mut config = if self.has_own() {
             self.own()?;
             builder

@@ -63,7 +63,7 @@ pub(crate) enum Verifier {
 impl Verifier {
     /// The configuration of a client without a certificate, which offers `protocol` by ALPN.
     pub(crate) fn into_client(self, protocol: &str) -> ClientConfig {
-        let mut config = ClientConfig::builder()
+        let mut config = crate::crypto::client_config()
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(self))
             .with_no_client_auth();
@@ -73,7 +73,7 @@ impl Verifier {
 }
 
 fn algorithms() -> rustls::crypto::WebPkiSupportedAlgorithms {
-    rustls::crypto::ring::default_provider().signature_verification_algorithms
+    crate::crypto::provider().signature_verification_algorithms
 }
 
 impl ServerCertVerifier for Verifier {

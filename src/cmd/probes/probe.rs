@@ -30,7 +30,7 @@ const WIDTH: usize = 100;
 
 /// Probes all targets, and prints the results.
 pub(crate) async fn run(args: ProbeArgs, as_json: bool) -> ExitCode {
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    probity_rpc::crypto::install();
     let (checks, secrets) = match args.checks() {
         Ok(found) => found,
         Err(problems) => {

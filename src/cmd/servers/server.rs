@@ -83,7 +83,7 @@ pub(crate) fn otel(service: &str, instance: &str) -> Result<Otel, Fail> {
         }
     }
     // The HTTP exporter creates a TLS client, even for a plain-text URL.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    probity_rpc::crypto::install();
     let attributes = [
         ("service.instance.id", instance.to_owned()),
         ("service.version", env!("CARGO_PKG_VERSION").to_owned()),

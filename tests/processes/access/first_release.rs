@@ -28,7 +28,7 @@ fn own(cluster: &Secured, name: &str) -> Certified {
 }
 
 fn renew(cluster: &Secured, name: &str) -> Certified {
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    probity_rpc::crypto::install();
     let (servers, files) = ([cluster.grpc.clone()], TlsFiles::new(cluster.path("tls").join(name)));
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     runtime.block_on(probity_rpc::enrol::renew(&servers, &files)).expect(name)

@@ -18,7 +18,7 @@ use crate::harness::{self, Client};
 /// Sends messages to the coordinator with the key of the prober `e9`. Returns the coordinator's
 /// first error.
 fn as_e9(cluster: &Secured, messages: Vec<prober_message::Message>) -> Option<tonic::Status> {
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    probity_rpc::crypto::install();
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     runtime.block_on(async {
@@ -104,7 +104,7 @@ pub(super) fn listen_as_prober(tls: &Path) -> String {
         .and_then(Iterator::collect::<Result<Vec<_>, _>>)
         .expect("certificates");
     let key = PrivateKeyDer::from_pem_file(tls.join("tls.key")).expect("a key");
-    let mut config = rustls::ServerConfig::builder()
+    let mut config = probity_rpc::crypto::server_config()
         .with_no_client_auth()
         .with_single_cert(certificates, key)
         .expect("they belong together");
@@ -123,7 +123,7 @@ pub(super) fn listen_as_prober(tls: &Path) -> String {
 
 #[test]
 fn key_of_a_prober_cannot_pretend_to_be_a_coordinator() {
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    probity_rpc::crypto::install();
     let dir = tempfile::tempdir().expect("a directory");
     ca_init(dir.path(), &["--coordinator", "c1=127.0.0.1", "--admin", "me", "--prober", "e9"]);
     let server = listen_as_prober(&dir.path().join("e9"));

@@ -131,7 +131,7 @@ fn server_without_a_login_opens_no_tunnel() {
 
 #[test]
 fn proxy_with_the_key_of_a_prober_cannot_pretend_to_be_a_coordinator() {
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    probity_rpc::crypto::install();
     let dir = tempfile::tempdir().expect("a directory");
     ca_init(dir.path(), &["--coordinator", "c1=127.0.0.1", "--admin", "me", "--prober", "e9"]);
     let impostor = listen_as_prober(&dir.path().join("e9"));

@@ -53,7 +53,7 @@ impl Shop {
 
 /// The TLS configuration of a server with a new certificate.
 fn certified(expires_in_days: i64) -> Arc<ServerConfig> {
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    probity_rpc::crypto::install();
     let mut params = CertificateParams::new(vec!["shop.test".to_owned()]).expect("a name");
     params.not_before = date_time_ymd(2020, 1, 1);
     let today = std::time::SystemTime::now();
@@ -64,7 +64,7 @@ fn certified(expires_in_days: i64) -> Arc<ServerConfig> {
     let key = KeyPair::generate().expect("a key");
     let certificate = params.self_signed(&key).expect("a certificate").der().clone();
     let key = PrivateKeyDer::from(PrivatePkcs8KeyDer::from(key.serialize_der()));
-    let config = ServerConfig::builder().with_no_client_auth();
+    let config = probity_rpc::crypto::server_config().with_no_client_auth();
     Arc::new(config.with_single_cert(vec![certificate], key).expect("a configuration"))
 }
 

@@ -49,7 +49,7 @@ struct Direct {
 
 impl Direct {
     fn new(cluster: &Cluster, member: usize, user: &str) -> Direct {
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        probity_rpc::crypto::install();
         let runtime =
             tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
         Direct {

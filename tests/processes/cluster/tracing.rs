@@ -171,7 +171,7 @@ fn start_tls_server(certificate: &Path) -> (SocketAddr, Arc<AtomicUsize>) {
     let own = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("a certificate");
     std::fs::write(certificate, own.cert.pem()).expect("a file");
     let key = rustls::pki_types::PrivateKeyDer::try_from(own.signing_key.serialize_der());
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(probity_rpc::crypto::provider());
     let mut config = rustls::ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .expect("versions")

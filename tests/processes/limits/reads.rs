@@ -106,7 +106,7 @@ fn no_reader_keeps_a_coordinator_from_its_work() {
     let who: Vec<&str> = viewers.iter().flat_map(|v| ["--client", v.as_str()]).collect();
     let mut cluster = Cluster::builder(dir.path()).members(3).tls(&who).start();
     cluster.leader();
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    probity_rpc::crypto::install();
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
         .enable_all()

@@ -23,7 +23,7 @@ struct Console {
 
 impl Console {
     fn new(cluster: &Cluster, user: &str) -> Console {
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        probity_rpc::crypto::install();
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
             .enable_all()

@@ -55,7 +55,7 @@ pub(crate) fn run(tasks: impl FnOnce() -> Vec<Task> + Send + 'static) -> Burst {
 
 impl Crowd {
     pub(crate) fn new(client: &Client) -> Crowd {
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        probity_rpc::crypto::install();
         let tls = TlsFiles::new(client.tls_dir.clone().expect("TLS"));
         Crowd { tls, servers: client.server.split(',').map(str::to_owned).collect() }
     }

@@ -25,8 +25,8 @@ fn site_with_login() -> Recorder {
 fn self_signed_site() -> (String, String) {
     let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("a certificate");
     let key = PrivateKeyDer::Pkcs8(made.signing_key.serialize_der().into());
-    let _ = rustls::crypto::ring::default_provider().install_default();
-    let config = rustls::ServerConfig::builder().with_no_client_auth();
+    probity_rpc::crypto::install();
+    let config = probity_rpc::crypto::server_config().with_no_client_auth();
     let config =
         Arc::new(config.with_single_cert(vec![made.cert.der().clone()], key).expect("TLS"));
     let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");

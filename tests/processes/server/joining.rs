@@ -171,7 +171,7 @@ fn terms_of_an_invitation_survive_the_restore_of_an_earlier_backup() {
     let mut vps = start(&up, &line, "vps");
     vps.wait_for_line("vps has joined");
     assert_eq!(vps.stop(), 0);
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    probity_rpc::crypto::install();
     let files = probity_rpc::tls::TlsFiles::new(up.path("vps/tls/prober"));
     let renewal = probity_rpc::enrol::renew(std::slice::from_ref(&admin.server), &files);
     tokio::runtime::Runtime::new().expect("a runtime").block_on(renewal).expect("renewed");

@@ -76,7 +76,7 @@ fn up_says_when_it_needs_the_root_key_back() {
 /// Stores a read token with the role operator, as the command of the earlier releases did.
 #[tokio::main(flavor = "current_thread")]
 async fn earlier_read_token(up: &Up) -> String {
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    probity_rpc::crypto::install();
     let (id, (secret, hash)) = (new_id(), new_secret());
     let request = CreateTokenRequest {
         r#use: probity_proto::v1::TokenUse::Read.into(),

@@ -47,7 +47,7 @@ fn assert_not_stored(up: &Up, token: &Token) {
 /// Sends the text unchanged, as the command does up to 0.5.0. Returns the kind, or the error.
 #[tokio::main(flavor = "current_thread")]
 async fn revoke_as_older_client(up: &Up, what: &str, kind: &str) -> String {
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    probity_rpc::crypto::install();
     let request = RevokeRequest {
         what: what.to_owned(),
         kind: kind.to_owned(),

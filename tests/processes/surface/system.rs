@@ -32,7 +32,7 @@ pub(super) struct System {
 
 impl System {
     pub(super) fn start() -> System {
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        probity_rpc::crypto::install();
         let (dir, ports) = (tempfile::tempdir().expect("a directory"), free_ports(6));
         let [http, public, prober, proxy, closed] =
             [0, 1, 2, 4, 5].map(|i| format!("127.0.0.1:{}", ports[i]));

@@ -71,7 +71,7 @@ fn bad_server(
     };
     let made = made.map_err(Error::other)?;
     let key = PrivateKeyDer::Pkcs8(key.serialize_der().into());
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(probity_rpc::crypto::provider());
     ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .and_then(|builder| {

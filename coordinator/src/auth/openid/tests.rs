@@ -140,7 +140,7 @@ fn token_with(provider: &Provider, claim: &str, value: Value) -> String {
 
 #[tokio::test]
 async fn groups_of_a_user_decide_what_it_may_read() {
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    probity_rpc::crypto::install();
     let provider = Provider::start().await;
     let openid = open_id(&provider.issuer);
     let check = async |token: &str| {
@@ -161,7 +161,7 @@ async fn groups_of_a_user_decide_what_it_may_read() {
 
 #[tokio::test]
 async fn only_valid_tokens_of_the_provider_are_accepted() {
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    probity_rpc::crypto::install();
     let provider = Provider::start().await;
     let openid = open_id(&provider.issuer);
     let with = |claim: &str, value: Value| token_with(&provider, claim, value);
@@ -197,7 +197,7 @@ async fn only_valid_tokens_of_the_provider_are_accepted() {
 
 #[tokio::test]
 async fn token_is_rejected_if_its_provider_is_unreachable() {
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    probity_rpc::crypto::install();
     let provider = Provider::start().await;
     let token = provider.token(json!({"alg": "ES256", "kid": "e1"}), json!({"iss": "x"}));
     let gone = open_id("http://127.0.0.1:1");
@@ -238,7 +238,7 @@ async fn endless_provider(part: Vec<u8>) -> (String, Arc<AtomicUsize>) {
 
 #[tokio::test]
 async fn endless_key_documents_are_given_up() {
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    probity_rpc::crypto::install();
     let signer = Provider::start().await;
     let token = signer.token(json!({"alg": "ES256", "kid": "e1"}), json!({}));
     let size = format!("more than {DOCUMENT_BYTES_MAX} bytes");
@@ -252,7 +252,7 @@ async fn endless_key_documents_are_given_up() {
 
 #[tokio::test]
 async fn callers_that_disconnect_cause_one_request_to_the_provider() {
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    probity_rpc::crypto::install();
     let signer = Provider::start().await;
     let token = signer.token(json!({"alg": "ES256", "kid": "e1"}), json!({}));
     let (issuer, asked) = endless_provider(vec![b' ']).await;
@@ -295,7 +295,7 @@ fn only_a_client_without_a_secret_names_itself_in_the_body() {
 
 #[tokio::test]
 async fn refusal_has_the_explanation_of_the_provider_without_the_secret() {
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    probity_rpc::crypto::install();
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let url = format!("http://{}/token", listener.local_addr().expect("its address"));
     let body = json!({"error": "invalid_client", "error_description": "K9vTq2LmXw81 has expired"});

@@ -86,7 +86,7 @@ mod tests {
 
     /// Runs a discovery against a server that answers with `text`. Returns the number of targets.
     async fn discover_from(text: String) -> Result<usize, String> {
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        probity_rpc::crypto::install();
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let url = format!("http://{}/", listener.local_addr().expect("its address"));
         let app = axum::Router::new().fallback(move || async { text });
@@ -116,7 +116,7 @@ mod tests {
 
     #[tokio::test]
     async fn sources_with_the_same_authorities_share_one_client() {
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        probity_rpc::crypto::install();
         let (clients, built) = (crate::egress::Clients::default(), AtomicUsize::new(0));
         let get = async |ca: &str| {
             let build = async {

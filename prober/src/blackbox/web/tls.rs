@@ -116,7 +116,7 @@ fn server_config(section: &TlsSection) -> Result<Arc<ServerConfig>, String> {
 
 /// The ciphers and curves that the section allows. As in Go, the list leaves TLS 1.3 unchanged.
 fn provider(section: &TlsSection) -> CryptoProvider {
-    let mut provider = ring::default_provider();
+    let mut provider = probity_rpc::crypto::provider();
     if let Some(names) = section.cipher_suites.as_ref().filter(|names| !names.is_empty()) {
         provider.cipher_suites.retain(|suite| {
             matches!(suite, SupportedCipherSuite::Tls13(_))

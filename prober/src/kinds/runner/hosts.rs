@@ -271,7 +271,7 @@ mod tests {
         address_policy: AddressPolicy,
         mut hosts: Hosts<'_>,
     ) -> (String, Vec<Reason>) {
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        probity_rpc::crypto::install();
         let context = ProbeContext::new(ContextConfig { address_policy, ..Default::default() });
         let net = NetOptions::default();
         let run = Attempt::new(&context, &net, Instant::now(), (SpanIds::root(), false));
@@ -300,10 +300,10 @@ mod tests {
 
     /// Starts a site with TLS. Returns it and its certificate.
     fn start_tls_site() -> (Recorder, String) {
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        probity_rpc::crypto::install();
         let own = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("a pair");
         let key = rustls::pki_types::PrivateKeyDer::try_from(own.signing_key.serialize_der());
-        let config = rustls::ServerConfig::builder()
+        let config = probity_rpc::crypto::server_config()
             .with_no_client_auth()
             .with_single_cert(vec![own.cert.der().clone()], key.expect("a key"));
         let config = Some(Arc::new(config.expect("a valid certificate")));

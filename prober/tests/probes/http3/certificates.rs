@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use probity_prober::policy::AddressPolicy;
 use probity_proto::v1::Reason;
-use rustls::ServerConfig;
 use rustls::server::WebPkiClientVerifier;
 
 use super::{echo, spec, start_h3_server};
@@ -93,7 +92,7 @@ async fn stapled_ocsp_status_is_checked() {
         let Identity { chain, key, .. } = authority.issue("shop.test");
         let response =
             ocsp::response(&chain, status, "20990101000000Z", &[], |bytes| authority.sign(bytes));
-        let mut config = ServerConfig::builder()
+        let mut config = probity_rpc::crypto::server_config()
             .with_no_client_auth()
             .with_single_cert_with_ocsp(chain, key, response)
             .expect("a configuration");
@@ -115,8 +114,13 @@ async fn client_certificates_are_sent_when_configured() {
     let mut roots = rustls::RootCertStore::empty();
     let identity = authority.issue("shop.test");
     roots.add(identity.chain[1].clone()).expect("an authority");
-    let verifier = WebPkiClientVerifier::builder(Arc::new(roots)).build().expect("a verifier");
-    let mut config = ServerConfig::builder()
+    let verifier = WebPkiClientVerifier::builder_with_provider(
+        Arc::new(roots),
+        probity_rpc::crypto::provider().into(),
+    )
+    .build()
+    .expect("a verifier");
+    let mut config = probity_rpc::crypto::server_config()
         .with_client_cert_verifier(verifier)
         .with_single_cert(identity.chain, identity.key)
         .expect("a configuration");

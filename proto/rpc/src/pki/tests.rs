@@ -75,13 +75,17 @@ fn changed_request_is_refused() {
 /// rejects a certificate for any other host.
 #[test]
 fn issuer_is_limited_to_its_names() {
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    crate::crypto::install();
     let (root_pem, _, issuer) = authorities(&["example.com", "127.0.0.1"]);
     let dir = tempfile::tempdir().expect("a directory");
     std::fs::write(dir.path().join("ca.crt"), &root_pem).expect("a file");
     let roots = TlsFiles::new(dir.path()).roots().expect("roots");
-    let verifier =
-        rustls::client::WebPkiServerVerifier::builder(roots).build().expect("a verifier");
+    let verifier = rustls::client::WebPkiServerVerifier::builder_with_provider(
+        roots,
+        crate::crypto::provider().into(),
+    )
+    .build()
+    .expect("a verifier");
     let verify = |host: &str| {
         let keys = request("c1").expect("a key");
         let issued = issuer.issue(
@@ -113,13 +117,17 @@ fn issuer_is_limited_to_its_names() {
 
 #[test]
 fn certificate_of_an_authority_below_an_issuer_is_refused() {
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    crate::crypto::install();
     let (root_pem, _, issuer) = authorities(&[]);
     let dir = tempfile::tempdir().expect("a directory");
     std::fs::write(dir.path().join("ca.crt"), &root_pem).expect("a file");
     let roots = TlsFiles::new(dir.path()).roots().expect("roots");
-    let verifier =
-        rustls::server::WebPkiClientVerifier::builder(roots).build().expect("a verifier");
+    let verifier = rustls::server::WebPkiClientVerifier::builder_with_provider(
+        roots,
+        crate::crypto::provider().into(),
+    )
+    .build()
+    .expect("a verifier");
     let accepted = |chain_pem: &str| {
         let chain: Vec<_> = CertificateDer::pem_slice_iter(chain_pem.as_bytes())
             .collect::<Result<_, _>>()
@@ -240,7 +248,7 @@ fn renewals_are_spread() {
 
 #[test]
 fn error_says_why_files_are_not_usable() {
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    crate::crypto::install();
     let (root_pem, root, _) = authorities(&[]);
     let dir = tempfile::tempdir().expect("a directory");
     let files = TlsFiles::new(dir.path());

@@ -25,7 +25,7 @@ pub(super) fn choose(
         upper.or_else(|| variable(&name.to_lowercase())).unwrap_or_default()
     };
     let proxies = Matcher::builder().https(read("HTTPS_PROXY")).http(read("HTTP_PROXY"));
-    proxies.no(read("NO_PROXY")).build().intercept(&web.url)
+    proxies.no(read("NO_PROXY")).build_lossy().intercept(&web.url)
 }
 
 /// HOST:PORT of each server that a process connects to on its way to a coordinator's `address`.

@@ -38,7 +38,7 @@ pub(crate) async fn run(args: JoinArgs) -> Outcome {
     let member = args.coordinator.as_deref().map(|text| Host::parse(text, 0)).transpose()?;
     let roles: &[Role] =
         if member.is_some() { &[Role::Coordinator, Role::Prober] } else { &[Role::Prober] };
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    probity_rpc::crypto::install();
     let home = Home::choose(args.data_dir.as_deref())?;
     let mut enrolled = None;
     if let Some(token) = &token {

@@ -25,7 +25,7 @@ use report::Report;
 use results::{CheckResult, Finding};
 
 pub(crate) async fn run(args: &ProbeFilesArgs, global: &Global) -> Outcome {
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    probity_rpc::crypto::install();
     probity_server::descriptors::raise_limit();
     let mut report = Report::begin(global.output);
     let probes = checks::read_probes(args, global).inspect_err(|fail| report.refuse(fail))?;

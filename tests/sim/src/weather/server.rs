@@ -56,6 +56,7 @@ fn tls() -> Result<(Arc<ServerConfig>, String), Box<dyn std::error::Error + Send
     let key = KeyPair::generate()?;
     let params = CertificateParams::new([Ipv4Addr::LOCALHOST.to_string()])?;
     let chain = vec![params.signed_by(&key, &authority)?.der().clone()];
+    #[allow(deprecated, reason = "the product has the same provider")]
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let config = ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()?

@@ -76,7 +76,7 @@ async fn ask_for(
     namespaces: &[&str],
     token: &str,
 ) -> (Result<Vec<Found>, String>, Vec<String>) {
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    probity_rpc::crypto::install();
     let (address, asked) = server().await;
     let dir = tempfile::tempdir().expect("a directory");
     std::fs::write(dir.path().join("k8s"), format!("{token}\n")).expect("a secret");
