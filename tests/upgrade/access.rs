@@ -63,3 +63,17 @@ pub(crate) fn check_invitation(commit: &str) {
         assert_eq!(prober["status"]["zone"], "z3", "{prober}");
     }
 }
+
+/// The release has stored `ca revoke Token/ID` and `ca revoke serial=HEX` as revoked names.
+pub(crate) fn check_misread_revocations(commit: &str) {
+    let fixture = Fixture::open(commit, "single-stopped");
+    let _member = fixture.start_single_member();
+    for (person, command) in [
+        ("nobody", "ca enrol --token-file misread.token --dir tls/misread"),
+        ("serial", "get probes"),
+    ] {
+        let said = fixture.run_as(person, command);
+
+        assert!(said.code != 0 && said.err.contains("revoked"), "{command}: {said:?}");
+    }
+}

@@ -55,8 +55,16 @@ release!(release_1382bee7, "1382bee7");
 release!(release_35de8dd3, "35de8dd3");
 release!(release_c84a47ea, "c84a47ea");
 release!(release_b1f8c337, "b1f8c337");
+release!(release_6828808a, "6828808a");
 
 #[test]
 fn invitation_and_its_prober_keep_their_terms() {
-    access::check_invitation("b1f8c337");
+    for commit in ["b1f8c337", "6828808a"] {
+        access::check_invitation(commit);
+    }
+}
+
+#[test]
+fn revocations_that_were_taken_for_names_take_effect() {
+    access::check_misread_revocations("6828808a");
 }

@@ -1,7 +1,6 @@
 //! What the core does after a pause, and when the clocks step.
 
 use probity_core::slo::{self, periods};
-use probity_core::{COMMAND_VERSION, LAST_RELEASE_VERSION};
 use probity_proto::times::DAY_US as DAY;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::resource::Spec;
@@ -13,8 +12,8 @@ const WEB: &str = "default/web";
 const YEAR: i64 = 365 * DAY;
 
 /// An SLO with two good hours and 30 bad runs.
-fn after_an_outage(version: u32) -> World {
-    let mut world = World::at_version(version);
+fn after_an_outage() -> World {
+    let mut world = World::new();
     world.join("p0", "a");
     world.put(vec![probe("web", 10 * S), slo("web", "web", 0)]);
     for (length_us, reason) in
@@ -49,23 +48,21 @@ fn has_early_history(world: &World) -> bool {
 
 #[test]
 fn pause_makes_no_buckets_beyond_those_that_are_kept() {
-    for version in [LAST_RELEASE_VERSION, COMMAND_VERSION] {
-        let mut world = after_an_outage(version);
-        world.time_us += 10 * YEAR;
-        world.apply(Op::Tick(Tick {}));
-        for series in &ledger(&world).series {
-            let room = series.buckets.capacity();
-            assert!(room < 2 * series.keep as usize + 32, "{room} buckets at version {version}");
-        }
-        let runs = world.account();
-        let missed = runs.missed.values().sum::<u64>() as i64;
-        assert_eq!(missed + runs.pending as i64, 10 * YEAR / (10 * S));
+    let mut world = after_an_outage();
+    world.time_us += 10 * YEAR;
+    world.apply(Op::Tick(Tick {}));
+    for series in &ledger(&world).series {
+        let room = series.buckets.capacity();
+        assert!(room < 2 * series.keep as usize + 32, "{room} buckets");
     }
+    let runs = world.account();
+    let missed = runs.missed.values().sum::<u64>() as i64;
+    assert_eq!(missed + runs.pending as i64, 10 * YEAR / (10 * S));
 }
 
 #[test]
 fn step_forward_deletes_nothing_for_a_day_and_the_month_keeps_its_counts() {
-    let mut world = after_an_outage(COMMAND_VERSION);
+    let mut world = after_an_outage();
     step_forward(&mut world, 3 * YEAR);
     world.pass(DAY - HOUR);
     assert_eq!(stored_bad(&world), 30);
@@ -80,7 +77,7 @@ fn step_forward_deletes_nothing_for_a_day_and_the_month_keeps_its_counts() {
 
 #[test]
 fn corrected_step_brings_back_the_budget_the_month_and_the_dates() {
-    let mut world = after_an_outage(COMMAND_VERSION);
+    let mut world = after_an_outage();
     let months = |world: &World| -> Vec<_> {
         let ahead_us = world.state.calendar().ahead_us();
         let all = periods::report(&world.state, "default", "web").into_iter();
@@ -103,7 +100,7 @@ fn corrected_step_brings_back_the_budget_the_month_and_the_dates() {
 
 #[test]
 fn start_in_1970_leaves_no_trace_once_it_is_corrected() {
-    let mut world = after_an_outage(COMMAND_VERSION);
+    let mut world = after_an_outage();
     let before = periods::report(&world.state, "default", "web");
     set_ahead(&mut world, START);
     set_ahead(&mut world, 0);
@@ -160,7 +157,7 @@ fn token_keeps_its_expiry_date_through_several_wrong_steps() {
 
 #[test]
 fn second_wrong_step_keeps_the_dates_since_the_first_one() {
-    let mut world = after_an_outage(COMMAND_VERSION);
+    let mut world = after_an_outage();
     step_forward(&mut world, YEAR);
     set_ahead(&mut world, YEAR);
     let between_us = world.time_us;
@@ -177,7 +174,7 @@ fn second_wrong_step_keeps_the_dates_since_the_first_one() {
 
 #[test]
 fn wrong_step_without_a_gap_closes_no_month() {
-    let mut world = after_an_outage(COMMAND_VERSION);
+    let mut world = after_an_outage();
     (0..144).for_each(|_| world.pass(HOUR / 2));
 
     set_ahead(&mut world, YEAR - 2 * DAY);
@@ -263,13 +260,11 @@ fn only_the_id_of_the_latest_revocation_exempts_a_certificate() {
             command_result::Result::Refused(_) => None,
         }
     };
-    let mut world = World::at_version(LAST_RELEASE_VERSION);
+    let mut world = World::new();
     step_forward(&mut world, 60 * DAY);
     set_ahead(&mut world, 60 * DAY);
-    assert_eq!(revoke(&mut world), 0, "older members ignore the id");
 
-    world.apply(Op::SetClusterVersion(SetClusterVersion { version: COMMAND_VERSION }));
-    let first = probity_core::access::revocation_id(&world.state, "e1");
+    let first = revoke(&mut world);
     assert_eq!(renew(&mut world, START, first), Some(first));
 
     let second = revoke(&mut world);

@@ -233,6 +233,24 @@ fn page_that_only_the_older_rules_have_sent_resolves_under_its_key() {
 }
 
 #[test]
+fn older_page_with_another_number_resolves_under_the_time_of_its_alert() {
+    let mut on_call = shop(5);
+    on_call.break_(&["web"]);
+    assert_eq!(on_call.run(20), ["pager firing web"]);
+    let first = on_call.world.state.episodes.get("default/probe:web/down#1");
+    let prefix = first.expect("the episode").cluster_id.clone();
+    replay_page(&mut on_call, "default/probe:web/down#7");
+
+    raise_version(&mut on_call);
+    on_call.run(5);
+
+    assert_eq!(resolved_names(&on_call), ["default/probe:web/down#7"]);
+    let mut rows = on_call.world.state.outbox.iter();
+    let resolved = rows.find(|row| Stage::of(row) == Stage::Resolved).expect("a resolve");
+    assert_eq!(resolved.group_cluster_id, prefix);
+}
+
+#[test]
 fn older_page_of_a_group_resolves_under_the_name_of_its_route() {
     let route = RouteSpec { group_by: names(&["team"]), ..to(&["pager"]) };
     let probes = vec![watched("web", "a", 3, &[])];
@@ -281,18 +299,22 @@ fn burn_alert_that_joins_a_page_resolves_the_key_that_it_may_have_had() {
 
 #[test]
 fn end_of_an_older_log_makes_the_assignments_that_its_rows_name() {
-    replay_older("assignments");
+    for commit in ["c84a47ea", "b1f8c337"] {
+        replay_older(commit, "assignments");
+    }
 }
 
 #[test]
 fn end_of_an_older_log_keeps_the_results_of_its_game_days() {
-    replay_older("game_days");
+    for commit in ["c84a47ea", "b1f8c337"] {
+        replay_older(commit, "game_days");
+    }
 }
 
 #[test]
 fn revision_that_only_the_older_rules_have_made_is_not_a_sign_of_an_old_copy() {
-    for (way, start) in STARTS {
-        let mut on_call = shop(4);
+    for (version, (way, start)) in [4, 5].into_iter().flat_map(|v| STARTS.map(|start| (v, start))) {
+        let mut on_call = shop(version);
         let hello = ProberHello {
             name: "p0".to_owned(),
             cluster_id: "c1".to_owned(),
@@ -304,6 +326,6 @@ fn revision_that_only_the_older_rules_have_made_is_not_a_sign_of_an_old_copy() {
         let joined = vec![ProberJoined { hello: Some(hello) }];
         on_call.world.apply(Op::FleetChange(FleetChange { joined, ..FleetChange::default() }));
 
-        assert_eq!(on_call.world.state.meta().went_back, None, "{way}");
+        assert_eq!(on_call.world.state.meta().went_back, None, "version {version}, {way}");
     }
 }

@@ -52,7 +52,8 @@ fn decisions(s: &State) -> BTreeSet<String> {
         lines!(s.voters, |v| v.check, v.prober, v.voice, v.failing_since_us),
         lines!(s.voters, |v| v.check, v.prober, [v.good_streak, v.bad_streak, v.missed_streak]),
         lines!(s.checks, |c| c.check, c.zones.as_deref().map(zone_decisions)),
-        lines!(s.probers, |p| p.name, p.unanswered, p.awaited_until_us),
+        lines!(s.probers, |p| p.name, p.awaited_until_us, p.joined_at_us, p.former_zone),
+        lines!(s.probers, |p| p.name, p.reconnects, p.cut_from_us, p.cut_until_us, p.overload),
         s.assignments.iter().map(standing_line).collect(),
         lines!(s.open_history, |h| h.check, checksum(&h.times)),
         lines!(s.history_segments, |h| h.tier, h.number, h.hash),
@@ -68,6 +69,8 @@ fn decisions(s: &State) -> BTreeSet<String> {
         lines!(s.outbox, |o| o.episode, o.receiver, o.group, o.key_episode, o.covered),
         lines!(s.episodes, |e| e.id, e.began_at_us, e.onset_us, e.is_echo, e.is_consequence),
         lines!(s.outages, |o| o.key(), o.state, o.episodes, o.is_partial, o.relapses),
+        lines!(s.outages, |o| o.key(), o.spread_zones),
+        lines!(s.deleted_receivers, |r| r.namespace, r.receiver),
         lines!(s.drills, |d| d.probe, d.ended_at_us, d.probers, d.have_paged, d.regressed),
         lines!(s.drills, |d| d.probe, drill_times(d)),
         lines!(s.blind_checks, |b| b.check, b.cause, b.tell_at_us, b.alerts),
@@ -75,18 +78,19 @@ fn decisions(s: &State) -> BTreeSet<String> {
         lines!(s.maintenance_windows, |w| w.maintenance, w.start_us, w.end_us, w.phase),
         lines!(s.game_days, |d| d.started_at_us, d.phase, d.step, d.result),
         lines!(s.faults, |f| f.id, f.prober, f.wanted, f.state, f.not_after_us),
-        lines!(s.tokens, |t| t.id, t.used_at_us, t.revoked_at_us),
-        lines!(s.revocations, |r| r.subject),
+        lines!(s.tokens, |t| t.id, t.used_at_us, t.revoked_at_us, t.expires_at_us),
+        lines!(s.revocations, |r| r.subject, r.at_us),
     ];
     all.into_iter().flatten().collect()
 }
 
 fn zone_decisions(zones: &CheckZones) -> impl Debug {
     let all = Vec::from_iter(zones.all.iter().map(|z| {
-        let times = [z.worked_at_us, z.failing_since_us, z.working_since_us];
+        let times = [z.worked_at_us, z.failing_since_us, z.working_since_us, z.removed_at_us];
         (&z.name, z.is_placed, z.vote, times, z.fast_us, z.obstacle, z.is_told)
     }));
-    (all, &zones.hosts, zones.is_searching, zones.has_quorum, zones.accepts_one_zone)
+    let flags = [zones.is_searching, zones.has_quorum, zones.accepts_one_zone];
+    (all, &zones.hosts, flags, zones.service_cluster)
 }
 
 fn standing_line(a: &AssignmentRecord) -> String {
@@ -171,10 +175,10 @@ fn replay_file(path: &Path, prefix: &str) -> usize {
     written.len()
 }
 
-/// Replays logs of 0.4.0 with its decisions in one table, for which a rule has stayed.
-pub(crate) fn replay_older(table: &str) {
+/// Replays logs of an older release with its decisions in one table, for which a rule has stayed.
+pub(crate) fn replay_older(commit: &str, table: &str) {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/older_logs");
-    let entries = replay_file(&dir.join(format!("c84a47ea-{table}.txt.gz")), &format!("{table} "));
+    let entries = replay_file(&dir.join(format!("{commit}-{table}.txt.gz")), &format!("{table} "));
     assert!(entries > 100, "only {entries} entries were replayed");
 }
 

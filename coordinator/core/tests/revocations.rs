@@ -103,11 +103,10 @@ fn either_id_revokes_the_whole_grow_line() {
 }
 
 #[test]
-fn half_revoked_grow_line_is_rejected_during_the_upgrade_and_revoked_by_it() {
+fn half_revoked_grow_line_is_rejected_before_the_upgrade_and_revoked_by_it() {
     for (what, other) in [(ID, PAIRED), (PAIRED, ID)] {
         let mut world = with_grow_line(5);
-        world.apply(revocation(what, ""));
-        assert_eq!(revoked_ids(&world), [what], "as the older members decide");
+        world.state.tokens.get_mut(what).expect("a token").revoked_at_us = world.time_us;
 
         let checked = access::check_request(&world.state, &enrolment(other), world.time_us);
         upgrade(&mut world);
@@ -134,6 +133,21 @@ fn upgrade_revokes_and_redacts_pasted_tokens() {
             assert_eq!(world.state.revocations.len(), 1, "{text}");
         }
     }
+}
+
+#[test]
+fn upgrade_completes_revocations_that_were_taken_for_names() {
+    let mut world = with_grow_line(6);
+    for text in [&format!("Token/{ID}"), "serial=0A1B", "serial=none", "Token/t-99999999"] {
+        world.apply(revocation(text, ""));
+    }
+    assert!(revoked_ids(&world).is_empty());
+
+    upgrade(&mut world);
+
+    assert_eq!(revoked_ids(&world), [ID, PAIRED]);
+    assert!(access::is_revoked(&world.state, "anna", 0, 0, "0a1b", &[]));
+    assert_eq!(world.state.revocations.prefix("serial/").count(), 1);
 }
 
 #[test]

@@ -8,14 +8,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
-use probity_core::{COMMAND_VERSION, LAST_RELEASE_VERSION, State, apply};
-use probity_proto::v1::{Command, Resource, WrittenSettings};
+use probity_core::{LAST_RELEASE_VERSION, State, apply};
+use probity_proto::v1::Command;
 use prost::Message;
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 use protox::prost_reflect::{DescriptorPool, Kind, MessageDescriptor};
 
 use crate::common::stored::{from_hex, unpack};
-use crate::common::{S, World, probe};
 
 fn fixtures() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures")
@@ -104,18 +103,5 @@ fn logs_of_the_last_release_store_only_its_fields() {
             }
         }
     }
-    assert!(found.is_empty(), "these fields must wait for Rule::AddedFields: {found:?}");
-}
-
-#[test]
-fn written_settings_are_stored_only_after_the_upgrade() {
-    for (version, is_stored) in [(LAST_RELEASE_VERSION, false), (COMMAND_VERSION, true)] {
-        let mut world = World::at_version(version);
-        let written = WrittenSettings { has_quorum: true, ..WrittenSettings::default() };
-
-        world.put(vec![Resource { written: Some(written.into()), ..probe("web", S) }]);
-
-        let found = unknown_fields(&mut world.state);
-        assert_eq!(found.contains("probity.v1.Resource.900"), is_stored, "{found:?}");
-    }
+    assert!(found.is_empty(), "these fields must wait for the next command version: {found:?}");
 }

@@ -3,7 +3,7 @@
 //! Moving a check to another prober says nothing about the target. So a new prober upholds the
 //! state of its zone until it has a vote, and only votes end the verdict "down".
 
-use crate::threshold::{Fleet, Pattern, Release};
+use crate::threshold::{Fleet, Pattern};
 use crate::verdict::Verdict;
 use crate::zone::AGREEING;
 
@@ -19,7 +19,7 @@ pub enum Vote {
 impl Fleet {
     /// The next verdict, given one vote for each prober. Update the states of the zones first.
     pub fn verdict(&self, previous: Verdict, votes: &[Vote]) -> Verdict {
-        let has_zones = self.counted_zones(|zone| !zone.is_absent()).count() > 1;
+        let has_zones = self.zones_where(|zone| !zone.is_absent()).count() > 1;
         let vote = |prober: usize| {
             if let Vote::Cast(vote) = votes[prober] {
                 return vote;
@@ -28,9 +28,7 @@ impl Fleet {
             match (previous, of_zone) {
                 _ if !has_zones => previous,
                 (Verdict::Unknown, _) | (_, Verdict::Unknown) => previous,
-                (Verdict::Down, Verdict::Up) if self.release == Release::Current => {
-                    Verdict::Unknown
-                }
+                (Verdict::Down, Verdict::Up) => Verdict::Unknown,
                 (Verdict::Down | Verdict::Up, _) => of_zone,
             }
         };

@@ -20,7 +20,7 @@ pub struct Explanation {
 impl Fleet {
     /// Explains the result of [`Fleet::verdict`] for these votes.
     pub fn explain(&self, votes: &[Vote]) -> Explanation {
-        let zones = self.counted_zones(|zone| !zone.is_absent()).count();
+        let zones = self.zones_where(|zone| !zone.is_absent()).count();
         let failing = Vec::from_iter(self.zones_where(|zone| zone.state == Verdict::Down));
         if zones > 1 && self.unit == Unit::Zones {
             let is_muted = failing.iter().any(|zone| self.zones[*zone].is_muted)

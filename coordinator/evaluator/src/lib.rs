@@ -20,6 +20,6 @@ mod zone;
 pub use check::Vote;
 pub use explain::Explanation;
 pub use prober::{MISSED_RUNS_MAX, Outcome, ProberState, Streaks, VoteRule};
-pub use threshold::{Fleet, Pattern, Release, Unit};
+pub use threshold::{Fleet, Pattern, Unit};
 pub use verdict::Verdict;
 pub use zone::{Zone, probers_needed};

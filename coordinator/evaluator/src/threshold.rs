@@ -32,15 +32,6 @@ pub enum Unit {
     Probers,
 }
 
-/// The release whose decisions a cluster makes. A rolling upgrade needs both.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Release {
-    /// Absent zones are left out.
-    Current,
-    /// Absent zones count as if they worked, and a new prober can end an outage without a run.
-    Last,
-}
-
 /// The zones and probers that decide on one check. Both are identified by their positions.
 #[derive(Debug, Clone)]
 pub struct Fleet {
@@ -57,8 +48,6 @@ pub struct Fleet {
     /// Whether the check has succeeded nowhere, and a prober has yet to try it. The target may be
     /// private to that prober's zone.
     pub awaits_first_runs: bool,
-    /// Whose rules apply.
-    pub release: Release,
 }
 
 impl Fleet {
@@ -107,7 +96,7 @@ impl Fleet {
             return false;
         }
         let [only] = failing else { return failing.len() >= AGREEING };
-        let others = self.counted_zones(counts).filter(|zone| zone != only).count();
+        let others = self.zones_where(counts).filter(|zone| zone != only).count();
         self.zones_needed(others + 1) == 1
             && pattern != Pattern::Scattered
             && !self.zones[*only].is_muted
@@ -116,10 +105,6 @@ impl Fleet {
     /// How many of this many zones must fail: two, or half.
     pub(crate) fn zones_needed(&self, zones: usize) -> usize {
         zones.min(self.probers_max).div_ceil(2).clamp(1, AGREEING)
-    }
-
-    pub(crate) fn counted_zones(&self, counts: fn(&Zone) -> bool) -> impl Iterator<Item = usize> {
-        self.zones_where(move |zone| counts(zone) || self.release == Release::Last)
     }
 
     pub(crate) fn zones_where(&self, has: impl Fn(&Zone) -> bool) -> impl Iterator<Item = usize> {

@@ -7,7 +7,7 @@ use std::collections::HashSet;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use probity_evaluator::Verdict::{self, Down, Unknown, Up};
-use probity_evaluator::{Fleet, Release, Unit, Vote, Zone};
+use probity_evaluator::{Fleet, Unit, Vote, Zone};
 
 const WALK_STEPS: u32 = 200;
 
@@ -95,7 +95,6 @@ impl Model {
             quorum,
             probers_max: usize::MAX,
             awaits_first_runs: false,
-            release: Release::Current,
         };
         let mut votes = Vec::with_capacity(6);
         for (place, zone) in state.zones.iter().enumerate() {

@@ -1,7 +1,7 @@
 //! The properties that hold in every reachable state of a small fleet, and in random larger ones.
 
 use probity_evaluator::Verdict::{Down, Unknown, Up};
-use probity_evaluator::{Fleet, Release, Unit, Vote};
+use probity_evaluator::{Fleet, Unit, Vote};
 
 use crate::model::{DOWN, Model, ModelZone, Prober, Setting, State, UP};
 
@@ -153,9 +153,14 @@ fn reintroduced_bugs_are_found() {
             zone.state = Unknown;
         }
     };
+    let count_absent_zones: Bug = |fleet| {
+        for zone in fleet.zones.iter_mut().filter(|zone| zone.is_absent()) {
+            zone.is_present = true;
+        }
+    };
     let bugs: [(&str, Bug, &str); 5] = [
-        ("an absent zone counts", |fleet| fleet.release = Release::Last, "absence"),
-        ("an absent zone costs a page", |fleet| fleet.release = Release::Last, "deadline"),
+        ("an absent zone counts", count_absent_zones, "absence"),
+        ("an absent zone costs a page", count_absent_zones, "deadline"),
         ("probers are counted, and not zones", |fleet| fleet.unit = Unit::Probers, "deadline"),
         ("the first zone cannot page", |fleet| fleet.zones[0].is_muted = true, "names"),
         ("the loss of a zone ends its failure", forget_lost_zones, "claims"),

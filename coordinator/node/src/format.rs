@@ -23,7 +23,7 @@ use redb::backends::FileBackend;
 use crate::history_files::HISTORY_DIR;
 
 /// The format of the data directories that this build writes.
-pub const STORE_FORMAT: u32 = 7;
+pub const STORE_FORMAT: u32 = 8;
 /// The database in a data directory.
 pub const STATE_FILE: &str = "coordinator.redb";
 const FORMAT_FILE: &str = "format";
@@ -238,7 +238,7 @@ mod tests {
     const FORMAT_2: [&str; 4] = [STATE_FILE, "raft-0.wal", "raft-1.wal", "history/01.segment"];
 
     fn assert_copied(dir: &Path, files: &[&str]) {
-        let copy = dir.join("before-format-7");
+        let copy = dir.join("before-format-8");
         for name in files {
             assert_eq!(fs::read_to_string(copy.join(name)).expect(name), *name);
         }
@@ -263,15 +263,15 @@ mod tests {
         let dir = earlier_store(&FORMAT_2);
         fs::write(dir.path().join(FORMAT_FILE), "3\n").expect("written");
         prepare(dir.path(), || false).expect("migrated");
-        assert_eq!(check(&dir.path().join("before-format-7")).expect("readable"), Some(3));
+        assert_eq!(check(&dir.path().join("before-format-8")).expect("readable"), Some(3));
     }
 
     #[test]
     fn migration_begins_again_after_a_crash_at_any_step() {
         let remains = [
-            "before-format-7.unfinished/coordinator.redb",
-            "before-format-7.unfinished/history/01.segment",
-            "before-format-7/coordinator.redb",
+            "before-format-8.unfinished/coordinator.redb",
+            "before-format-8.unfinished/history/01.segment",
+            "before-format-8/coordinator.redb",
             "format.unfinished",
         ];
         for left in remains {

@@ -99,11 +99,8 @@ impl AccessWarnings {
         node.warnings().set(WarningKind::ProxyWithoutLogin, "", proxied.map(|_| String::new()));
     }
 
-    /// Returns `None` while the cluster cannot store this member's warnings.
+    /// Returns `None` if the cluster does not have this member.
     fn expiring(&self, state: &State, member: u64) -> Option<Vec<ExpiringCredential>> {
-        if !expiry::can_warn(state) {
-            return None;
-        }
         let stored = &state.members.get(&number_key(member))?.warnings;
         let mut seen = self.lock();
         if !seen.has_resumed {

@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use probity_coordinator_node::Node;
-use probity_core::LAST_RELEASE_VERSION;
 use probity_proto::v1::WarningKind;
 use probity_server::beat;
 
@@ -50,13 +49,7 @@ pub(crate) async fn watch(node: Node, data_dir: PathBuf) {
         beat::wait(LOOK_EVERY).await;
         let dir = data_dir.clone();
         match tokio::task::spawn_blocking(move || Space::measure(&dir)).await.ok().flatten() {
-            Some(Space::Low) => {
-                // The last release would give this alert another name.
-                let version = node.query(|state, _| state.meta().version).await;
-                if version.is_ok_and(|version| version > LAST_RELEASE_VERSION) {
-                    warn(Some(data_dir.display().to_string()));
-                }
-            }
+            Some(Space::Low) => warn(Some(data_dir.display().to_string())),
             Some(Space::Sufficient) => warn(None),
             Some(Space::Marginal) | None => {}
         }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use probity_coordinator_node::{Live, Node, Warnings};
-use probity_core::{LAST_RELEASE_VERSION, State};
+use probity_core::State;
 use probity_proto::v1::WarningKind;
 use reqwest::Method;
 
@@ -71,18 +71,14 @@ struct Pods {
 }
 
 impl Pods {
-    /// `None` during an upgrade, because the last release would give the alerts another name.
-    fn of(state: &State, labels: &BTreeMap<String, String>) -> Option<Pods> {
-        if state.meta().version <= LAST_RELEASE_VERSION {
-            return None;
-        }
+    fn of(state: &State, labels: &BTreeMap<String, String>) -> Pods {
         let probers = state.probers.iter().filter(|prober| {
             !labels.is_empty() && labels.iter().all(|(k, v)| prober.labels.get(k) == Some(v))
         });
-        Some(Pods {
+        Pods {
             members: state.members.iter().map(|member| member.name.clone()).collect(),
             prober_nodes: probers.filter_map(|prober| prober.labels.get("node").cloned()).collect(),
-        })
+        }
     }
 }
 
@@ -95,7 +91,7 @@ pub(crate) fn watch(node: Node, config: KubernetesConfig) -> impl Future<Output 
             tokio::time::sleep(LOOK_EVERY).await;
             let labels = config.prober_labels.clone();
             let read = move |state: &State, _: &Live<'_>| Pods::of(state, &labels);
-            let Ok(Some(pods)) = node.query(read).await else { continue };
+            let Ok(pods) = node.query(read).await else { continue };
             let (of_nodes, of_operator) = match ApiServer::of_this_pod() {
                 Ok(server) => tokio::join!(
                     examine_nodes(&server, &config, &pods),

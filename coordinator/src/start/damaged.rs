@@ -77,7 +77,7 @@ async fn upgraded_store_without_its_format_number_does_not_replace_the_copy() {
     let dir = tempfile::tempdir().expect("a directory");
     let config = config(dir.path());
     store_with_changes(&config).await;
-    let copy = config.data_dir.join("before-format-7");
+    let copy = config.data_dir.join("before-format-8");
     std::fs::create_dir(&copy).expect("created");
     std::fs::write(copy.join(STATE_FILE), "the earlier store").expect("written");
     std::fs::remove_file(config.data_dir.join("format")).expect("removed");

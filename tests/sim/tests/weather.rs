@@ -161,7 +161,7 @@ fn long_interval_delays_no_page_after_the_first_bad_run() {
 }
 
 #[test]
-fn outages_that_the_last_release_hides_are_reported() {
+fn outages_that_zones_or_long_intervals_can_hide_are_reported() {
     let mut wrong = Vec::new();
     for (setup, kind, minutes, spells) in [
         (Setup::TwoZones, Kind::FirewallCloses, None, 1),
@@ -173,12 +173,11 @@ fn outages_that_the_last_release_hides_are_reported() {
     ] {
         let long_interval_us = minutes.map(|minutes| minutes * MINUTE_US as u64);
         let period = Period { long_interval_us, ..period(0, spells, &[kind]) };
-        for monitor in [Monitor::LastRelease, Monitor::ThisBuild] {
-            let score = run((setup, Climate::Usual, monitor), &period);
 
-            if (score.total().untold > 0) != (monitor == Monitor::LastRelease) {
-                wrong.push(format!("{kind:?}, {monitor:?}: {:?}", score.complaints()));
-            }
+        let score = run((setup, Climate::Usual, Monitor::ThisBuild), &period);
+
+        if score.total().untold > 0 {
+            wrong.push(format!("{kind:?}: {:?}", score.complaints()));
         }
     }
     assert!(wrong.is_empty(), "{wrong:#?}");

@@ -192,7 +192,7 @@ fn only_the_evaluator_and_its_adapter_use_streaks_and_votes() {
 
     for name in ["core/", "replica/", "node/", "api/", ""] {
         for file in product_code::read(&sources, &format!("coordinator/{name}src/")) {
-            if file.name.starts_with(ADAPTER) || file.name.contains("/last_release/") {
+            if file.name.starts_with(ADAPTER) || file.name.contains("/older_") {
                 continue;
             }
             for (number, line) in (1..).zip(file.code.lines()) {

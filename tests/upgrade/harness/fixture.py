@@ -6,6 +6,7 @@ README.md in tests/upgrade/ describes the archive.
 
 import argparse
 import json
+import re
 import shutil
 import socket
 import subprocess
@@ -73,6 +74,9 @@ class Maker:
         if self.workload.offers("invite", "--help"):
             self.add_records_since_0_5()
             self.add_invitations()
+        if self.workload.offers("explain", "scenario.spec.targets.hosts"):
+            self.add_records_since_0_6()
+            self.add_misread_revocations()
         self.add_access()
         cluster.must("cluster", "backup", "out/cluster.backup")
         self.capture_member("member-stopped", SIGTERM)
@@ -116,6 +120,30 @@ class Maker:
         self.workload.apply("since-0.5.0.yaml")
         self.workload.break_targets("branches")
         self.newer_paths += ["zones", "probes/default/branches", f"uptime?month={FIRST_DAY:%Y-%m}"]
+
+    def add_records_since_0_6(self) -> None:
+        """Adds a probe with a written quorum, and a deleted receiver that awaits its resolve."""
+        self.workload.apply("since-0.6.0.yaml")
+        self.workload.wait_for_good_runs("quorum")
+        self.workload.break_targets("quorum")
+        for kind in ("route", "receiver"):
+            self.cluster.must("delete", kind, "former")
+        self.newer_paths.append("probes/default/quorum")
+
+    def add_misread_revocations(self) -> None:
+        """Revokes a token and a certificate in printed forms, which 0.6.0 takes for names."""
+        cluster = self.cluster
+        for name in ("misread", "serial"):
+            token = cluster.must("ca", "token", f"--client={name}=viewer", "--valid", "7d")
+            (self.out / f"{name}.token").write_text(token)
+        cluster.must("ca", "enrol", "--token-file", "out/serial.token", "--dir", "tls/serial")
+        token_id = re.findall(r"t-[0-9a-f]{8}", (self.out / "misread.token").read_text())[0]
+        certificate = cluster.directory / "tls/serial/tls.crt"
+        serial = subprocess.check_output(
+            ["openssl", "x509", "-noout", "-serial", "-in", certificate], text=True
+        )
+        for text in (f"Token/{token_id}", serial.strip()):
+            cluster.must("ca", "revoke", text)
 
     def add_invitations(self) -> None:
         """Adds an unused invitation, and that of a pool whose prober has joined and left."""

@@ -2,9 +2,6 @@
 
 use probity_proto::v1::CheckRecord;
 
-use crate::addresses::{host_and_port, target_of};
-use crate::state::{Rule, State};
-
 /// The server that a check contacts first.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Endpoint {
@@ -19,16 +16,13 @@ impl Endpoint {
 }
 
 /// `None` if the check names no server, like a DNS query to the prober's own resolver.
-pub(crate) fn endpoint(state: &State, check: &CheckRecord) -> Option<Endpoint> {
-    if !state.follows(Rule::TypedSettings) {
-        return Some(Endpoint::new(host_and_port(&target_of(check))));
-    }
+pub(crate) fn endpoint(check: &CheckRecord) -> Option<Endpoint> {
     probity_proto::endpoint::of_check(check.spec.as_ref()?).map(Endpoint::new)
 }
 
 /// The key by which a prober limits the extra runs of a check: its host, or else its own name.
-pub(crate) fn rate_limit_key(state: &State, check: &CheckRecord) -> String {
-    endpoint(state, check).map_or_else(|| check.check.clone(), |endpoint| endpoint.host)
+pub(crate) fn rate_limit_key(check: &CheckRecord) -> String {
+    endpoint(check).map_or_else(|| check.check.clone(), |endpoint| endpoint.host)
 }
 
 #[cfg(test)]
@@ -44,8 +38,6 @@ mod tests {
             Kind::Dns(DnsCheck { server: server.to_owned(), name, ..Default::default() })
         };
         let ping = Kind::Icmp(IcmpCheck { host: "fd00::1".to_owned(), ..Default::default() });
-        let mut state = State::new();
-        state.meta_mut().version = crate::COMMAND_VERSION;
         for (kind, expected) in [
             (dns(""), None),
             (dns("10.0.0.1:53"), Some(("10.0.0.1", Some("53")))),
@@ -54,7 +46,7 @@ mod tests {
             let spec =
                 CheckSpec { kind: Some(CheckKind { kind: Some(kind) }), ..Default::default() };
             let check = CheckRecord { spec: Some(spec), ..Default::default() };
-            assert_eq!(endpoint(&state, &check), expected.map(Endpoint::new));
+            assert_eq!(endpoint(&check), expected.map(Endpoint::new));
         }
     }
 }

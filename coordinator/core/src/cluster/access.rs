@@ -15,7 +15,7 @@ use probity_proto::v1::*;
 use super::invitations;
 use super::tokens::{self, InvalidToken};
 use crate::refusal::refused;
-use crate::state::{Rule, State, audit, log_gap};
+use crate::state::{State, audit, log_gap};
 
 /// Maximum number of stored tokens, of all kinds together. The limit is high because each new host
 /// needs its own token to join.
@@ -133,8 +133,7 @@ pub fn use_word(token_use: TokenUse) -> &'static str {
 /// use is later than its expiry, the time counts from that use instead. An invitation stays as long
 /// as its probers.
 fn drop_old_tokens(state: &mut State) {
-    let doubts_gaps = state.follows(Rule::TokensKeepDates);
-    let now = if doubts_gaps { log_gap::aged_until_us(state) } else { state.now() };
+    let now = log_gap::aged_until_us(state);
     invitations::drop_expired(state);
     let in_use: BTreeSet<&String> = state.invited.iter().map(|prober| &prober.token).collect();
     let old = |t: &&TokenRecord| {
@@ -295,8 +294,8 @@ pub(crate) fn revoke(
     }
     let at_us = match state.revocations.get(&subject) {
         // The id must change even if log time stands still.
-        Some(earlier) if has_revocation_ids(state) => now.max(earlier.at_us.saturating_add(1)),
-        Some(_) | None => now,
+        Some(earlier) => now.max(earlier.at_us.saturating_add(1)),
+        None => now,
     };
     let ahead_us = at_us - latest_date_us(state);
     state.revocations.put(RevocationRecord {
@@ -335,11 +334,6 @@ pub fn name_revoked_us(state: &State, name: &str) -> i64 {
     state.revocations.get(&format!("name/{name}")).map_or(0, revoked_until_us)
 }
 
-/// Whether all members accept a certificate that carries the id of its name's revocation.
-pub fn has_revocation_ids(state: &State) -> bool {
-    state.follows(Rule::RevocationIds)
-}
-
 /// The id is the log time, so the revocations of older releases have one too.
 fn id_of(revocation: &RevocationRecord) -> u64 {
     revocation.at_us.unsigned_abs()
@@ -347,9 +341,6 @@ fn id_of(revocation: &RevocationRecord) -> u64 {
 
 /// The revocation id for a new certificate of this name, or 0 for none.
 pub fn revocation_id(state: &State, name: &str) -> u64 {
-    if !has_revocation_ids(state) {
-        return 0;
-    }
     state.revocations.get(&format!("name/{name}")).map_or(0, id_of)
 }
 
@@ -368,7 +359,6 @@ pub fn is_revoked(
     serial: &str,
     issuers: &[String],
 ) -> bool {
-    let revocation_id = if has_revocation_ids(state) { revocation_id } else { 0 };
     let by_name = state
         .revocations
         .get(&format!("name/{name}"))

@@ -13,7 +13,7 @@ use super::{access, silent_members, tokens};
 use crate::fleet::push;
 use crate::gameday::launch;
 use crate::slo::clock_steps;
-use crate::state::{Rule, State, events};
+use crate::state::{State, events};
 
 /// How many differences are kept. Events before the oldest one get its difference.
 const ERAS_KEPT: usize = 16;
@@ -32,7 +32,7 @@ pub(crate) fn set(state: &mut State, op: &SetClock) -> Option<Vec<ClockEra>> {
         return None;
     }
     state.meta_mut().latest_date_us = access::latest_date_us(state);
-    if back_us.abs() >= MINUTE_US && state.follows(Rule::HistoryOutlastsSteps) {
+    if back_us.abs() >= MINUTE_US {
         state.meta_mut().clock_stepped_at_us = state.now();
     }
     let before = state.meta().clock_eras.clone();

@@ -12,7 +12,7 @@ use probity_proto::v1::{CredentialKind, ExpiringCredential, TokenRecord, TokenUs
 
 use super::{access, silent_members};
 use crate::bounds::EXPIRING_MAX;
-use crate::state::{Rule, State};
+use crate::state::State;
 
 /// The warning begins in the last quarter of a lifetime, and at most this long before its end.
 const NOTICE_MAX_US: i64 = 30 * DAY_US;
@@ -27,11 +27,6 @@ const RENEWAL_US: i64 = 15 * SECOND_US;
 const REPLACEMENTS_MAX: u8 = 2;
 /// Limit for the credentials of a watch. The one that expires last gives way.
 const WATCHED_MAX: usize = 256;
-
-/// Whether all members can store the warnings about access.
-pub fn can_warn(state: &State) -> bool {
-    state.has_version() && state.follows(Rule::AccessWarnings)
-}
 
 /// Describes a token. Returns `None` if the token works only once.
 pub fn of_token(token: &TokenRecord, calendar: CalendarTime<'_>) -> Option<ExpiringCredential> {

@@ -11,7 +11,7 @@ use probity_proto::v1::*;
 
 use super::tokens::{self, InvalidToken};
 use crate::refusal::refused;
-use crate::state::{Rule, State, audit, invited, log_gap};
+use crate::state::{State, audit, invited, log_gap};
 
 /// The `kind` of a revocation that ends an invitation together with its probers.
 pub const WITH_PROBERS: &str = "invitation";
@@ -95,10 +95,9 @@ fn choose_name(state: &State, terms: &Invitation, op: &UseToken) -> Result<Strin
         name.truncate(NAME_BYTES_MAX - "-000000".len());
         name = format!("{name}-{}", suffix.concat());
     }
-    let is_reclaimed = !is_proposed && state.follows(Rule::InvitationReclaimsName);
-    let remedy = if is_reclaimed && state.probers.get(&name).is_some_and(|known| known.alive) {
+    let remedy = if !is_proposed && state.probers.get(&name).is_some_and(|known| known.alive) {
         "that prober is connected, so stop it first".to_owned()
-    } else if !is_reclaimed && is_of_prober(state, &name) {
+    } else if is_proposed && is_of_prober(state, &name) {
         format!(
             "choose another with --name; if this host replaces that prober, use the line from \
              `probity invite --zone ZONE --name {name}`"
@@ -136,8 +135,7 @@ fn is_name_revoked(state: &State, prober: &InvitedProberRecord) -> bool {
 
 /// Whether a prober is gone, and its last certificate too. A day allows for wrong clocks.
 fn has_expired(state: &State, prober: &InvitedProberRecord) -> bool {
-    let lasts_a_year = state.follows(Rule::YearCertificates)
-        && invited::terms(state, &prober.name).is_some_and(|terms| terms.pool == 0);
+    let lasts_a_year = invited::terms(state, &prober.name).is_some_and(|terms| terms.pool == 0);
     let lifetime_us = if lasts_a_year { LIFETIME_US } else { POOL_LIFETIME_US };
     state.calendar().date_us(state.now()) > prober.certified_us + lifetime_us + DAY_US
         && !state.probers.holds(&prober.name)
@@ -174,8 +172,7 @@ pub(super) fn locks_out(state: &State, token: &TokenRecord) -> bool {
     let calendar = state.calendar();
     let age_us =
         calendar.date_us(log_gap::aged_until_us(state)) - calendar.date_us(token.revoked_at_us);
-    state.follows(Rule::InvitationReclaimsName)
-        && token.invitation.as_ref().is_some_and(|terms| terms.probers_revoked)
+    token.invitation.as_ref().is_some_and(|terms| terms.probers_revoked)
         && age_us <= LIFETIME_US + DAY_US
 }
 

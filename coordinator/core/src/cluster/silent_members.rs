@@ -24,8 +24,8 @@ pub fn is_silent(state: &State, member: u64) -> bool {
 pub(crate) fn record(state: &mut State, op: &MembersSilent) {
     let back = state.meta().silent_members.iter().filter(|s| !op.members.contains(&s.member));
     for SilentMember { member, name, .. } in back.cloned().collect::<Vec<_>>() {
-        // Upgrades store this event, so it has the words of 0.5.0. With other words, a member that
-        // returns to that release would page because its state differs.
+        // Upgrades store this event, so it keeps its words. With other words, a member that
+        // returns to the last release would page because its state differs.
         events::record(state, "member", "", &format!("Member/{name}"), "answers again".to_owned());
         end(state, member);
     }

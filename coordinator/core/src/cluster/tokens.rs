@@ -6,7 +6,7 @@
 
 use probity_proto::v1::{LogGap, TokenRecord};
 
-use crate::state::{Rule, State};
+use crate::state::State;
 
 const COORDINATOR_SUFFIX: &str = "-c";
 
@@ -52,10 +52,8 @@ pub fn paired<'s>(state: &'s State, id: &str) -> Option<&'s TokenRecord> {
 pub(super) fn revoke(state: &mut State, id: &str) {
     let now = state.now();
     let mut ids = vec![id.to_owned()];
-    if state.follows(Rule::RevokesPairedToken) {
-        let valid = paired(state, id).filter(|other| other.revoked_at_us == 0);
-        ids.extend(valid.map(|other| other.id.clone()));
-    }
+    let valid = paired(state, id).filter(|other| other.revoked_at_us == 0);
+    ids.extend(valid.map(|other| other.id.clone()));
     for id in ids {
         if let Some(token) = state.tokens.get_mut(&id) {
             token.revoked_at_us = now;
@@ -67,9 +65,6 @@ pub(super) fn revoke(state: &mut State, id: &str) {
 /// Gives back the time that a wrong clock has skipped, so that each token keeps its expiry date.
 /// Any other step back leaves the tokens alone, and so cannot revive an expired one.
 pub(super) fn restore_expiry(state: &mut State, gap: LogGap, back_us: i64) {
-    if !state.follows(Rule::TokensKeepDates) {
-        return;
-    }
     let was_valid = |t: &&TokenRecord| (t.created_at_us..t.expires_at_us).contains(&gap.from_us);
     for mut token in Vec::from_iter(state.tokens.iter().filter(was_valid).cloned()) {
         token.expires_at_us = token.expires_at_us.saturating_add(back_us);

@@ -63,10 +63,10 @@ pub(crate) fn advance(state: &mut State) {
 fn next_waiting(state: &State) -> Option<DrillRecord> {
     let mut running: BTreeMap<&str, usize> = BTreeMap::new();
     for run in state.drill_runs.iter() {
-        *running.entry(state.share_of(&run.namespace)).or_default() += 1;
+        *running.entry(&run.namespace).or_default() += 1;
     }
     let waiting = state.drills.iter().filter(|d| d.run == 0 && d.ended_at_us == 0);
-    waiting.min_by_key(|drill| running.get(state.share_of(&drill.namespace)).copied()).cloned()
+    waiting.min_by_key(|drill| running.get(drill.namespace.as_str()).copied()).cloned()
 }
 
 /// Whether another drill may begin. A copy keeps its share until its rows have arrived and are

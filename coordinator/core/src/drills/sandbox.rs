@@ -16,7 +16,7 @@ use crate::checks::zones::record;
 use crate::checks::{assign, pace, prober_state};
 use crate::fleet::{extra_runs, rows};
 use crate::slo::{layout, ledger, policy};
-use crate::state::{CurrentCommand, Rule, State};
+use crate::state::{CurrentCommand, State};
 use crate::table::{Record, Table};
 
 /// The state of one copy.
@@ -129,10 +129,9 @@ impl Sandbox {
         all.retain(|episode| episode.rule != policy::NO_DATA);
         all.sort_by_key(|episode| episode.number);
         // An alert that flaps counts once, but a page that replaces its ticket counts too.
-        let by_severity = self.0.follows(Rule::DrillFollowsSeverity);
         let mut known = std::collections::BTreeSet::new();
         all.retain(|episode| {
-            let is_page = by_severity && is_urgent(episode.severity_text());
+            let is_page = is_urgent(episode.severity_text());
             known.insert((&episode.slo, &episode.rule, is_page))
         });
         all

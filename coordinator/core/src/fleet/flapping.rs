@@ -14,8 +14,8 @@ use crate::checks::assign::SlotSpan;
 use crate::checks::zones::record;
 use crate::checks::{prober_state, verdict};
 use crate::pair_key;
+use crate::state::State;
 use crate::state::presence::silent_alert_at;
-use crate::state::{Rule, State};
 
 /// A cut begins up to this long before the leader notices it.
 const DETECTION_US: i64 = 10 * SECOND_US;
@@ -24,9 +24,6 @@ const RECONNECTS_MIN: u32 = 5;
 
 /// Counts the return of a prober. Call this before its record is stored.
 pub(super) fn on_return(state: &mut State, prober: &mut ProberRecord, absent: &ProberRecord) {
-    if !state.follows(Rule::FlappingTicket) {
-        return;
-    }
     if state.now() < silent_alert_at(absent) {
         prober.cut_from_us = absent.since_us - DETECTION_US;
         prober.cut_until_us = state.now();

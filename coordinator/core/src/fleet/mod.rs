@@ -20,10 +20,11 @@ mod comparison;
 pub mod copies;
 pub(crate) mod extra_runs;
 mod flapping;
-pub(crate) mod last_release;
 pub mod lineage;
 pub(crate) mod lost_slots;
+pub(crate) mod older_probers;
 mod older_stores;
+mod older_unanswered;
 pub(crate) mod outliers;
 mod overload_tickets;
 pub mod placement;
@@ -135,9 +136,7 @@ pub(crate) fn apply_due_changes(state: &mut State, before: i64) {
 /// stay while some of the prober's slots have no outcome, and while its whole zone is silent: its
 /// ticket reports the lost zone. In both cases, tries again after [`FORGET_RETRY_US`].
 fn forget(state: &mut State, prober: ProberRecord) {
-    let is_missed = state.follows(Rule::SilentZoneStays)
-        && is_zone_silent(state, &prober)
-        && !invited::may_leave(state, &prober);
+    let is_missed = is_zone_silent(state, &prober) && !invited::may_leave(state, &prober);
     if is_missed || assign::of_prober(state, &prober.name).next().is_some() {
         let forget_at_us = state.now().saturating_add(FORGET_RETRY_US);
         state.put_prober(ProberRecord { forget_at_us, ..prober });
@@ -180,7 +179,7 @@ fn drop_record(state: &mut State, name: &str) {
         if state.follows(Rule::Zones) && is_zone_silent(state, &old) {
             rebalance::place_all(state);
         }
-        let zone = state.follows(Rule::ZoneRecordsLast).then(|| zone::of(&old).to_owned());
+        let zone = Some(zone::of(&old).to_owned());
         let ProberRecord { name, spool_id, last_sequence, retired_spools, .. } = old;
         state.departed.put(DepartedProberRecord {
             name,
@@ -376,7 +375,7 @@ fn join(state: &mut State, hello: &ProberHello) {
         }
         None => {
             prober.since_us = now;
-            if state.follows(Rule::OldestZoneFirst) {
+            if state.follows(Rule::Placement) {
                 prober.joined_at_us = now;
             }
             Some("joined")

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use probity_proto::v1::*;
 
 use super::comparison::{ALONE_MIN, OTHERS_MIN, compare_votes, is_spared};
-use super::last_release::sickness;
+use super::older_probers;
 use super::prober_health;
 use crate::checks::{assign, prober_state};
 use crate::pair_key;
@@ -41,11 +41,10 @@ pub(crate) fn compare_suspects(state: &mut State, turned: &BTreeSet<String>) {
     let mut suspects: BTreeSet<String> = turned.iter().flat_map(probers_down).collect();
     suspects
         .extend(state.probers.iter().filter(|p| p.lonely || p.unanswered).map(|p| p.name.clone()));
-    let is_last_release = !state.follows(Rule::OnlySelfCheckExcludes);
+    let is_older = !state.follows(Rule::Placement);
     for name in suspects {
-        if is_last_release && (has_zones || state.probers.get(&name).is_some_and(|p| p.unanswered))
-        {
-            sickness::follow_answers(state, &name);
+        if is_older && (has_zones || state.probers.get(&name).is_some_and(|p| p.unanswered)) {
+            older_probers::follow_answers(state, &name);
         }
         let Some(prober) = state.probers.get(&name).filter(|p| p.alive).cloned() else { continue };
         let compared = compare_votes(state, &name);
@@ -57,7 +56,7 @@ pub(crate) fn compare_suspects(state: &mut State, turned: &BTreeSet<String>) {
                 "{} of {} checks fail here but are up elsewhere",
                 compared.down_alone, compared.comparable
             );
-            let update = if is_last_release { prober_health::update_sickness } else { update };
+            let update = if is_older { prober_health::update_sickness } else { update };
             update(state, ProberRecord { lonely, ..prober }, compared.onset(), reason);
         }
     }

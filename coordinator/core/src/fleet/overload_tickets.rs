@@ -14,7 +14,7 @@ use probity_proto::v1::{ProberOverload, ProberRecord, ReportRow};
 use crate::alerting::built_in::{self, BuiltInAlert};
 use crate::checks::assign;
 use crate::number_key;
-use crate::state::{Rule, State};
+use crate::state::State;
 
 /// A missed run begins a new period if it was due this long after the report of the previous one.
 /// So one stall of the host is one period, however long it lasts.
@@ -27,7 +27,7 @@ const NAMESPACES_MAX: usize = 16;
 
 /// Counts the slots of a valid row that were missed because of an overload.
 pub(super) fn on_slots(state: &mut State, row: &ReportRow, slots: Range<u64>) {
-    if slots.is_empty() || !state.follows(Rule::OverloadTicket) {
+    if slots.is_empty() {
         return;
     }
     let now = state.now();

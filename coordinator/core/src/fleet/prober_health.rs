@@ -53,7 +53,7 @@ pub(super) fn update_sickness(
     reason: String,
 ) {
     let now = state.now();
-    let guesses = !state.follows(Rule::OnlySelfCheckExcludes);
+    let guesses = !state.follows(Rule::Placement);
     let was = prober.sick;
     let is = prober.self_sick || guesses && (prober.lonely || prober.unanswered);
     prober.sick = is;

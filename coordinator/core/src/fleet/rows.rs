@@ -14,7 +14,7 @@ use probity_proto::slots::GAME_DAY_RUNS_MAX;
 use probity_proto::v1::*;
 use prost::Message;
 
-use super::last_release::unanswered;
+use super::older_unanswered;
 use super::{blindness, closing, comparison, extra_runs, flapping, overload_tickets, standings};
 use crate::alerting::alerts::observations;
 use crate::alerting::conditions::{firing, probe_alerts};
@@ -378,7 +378,7 @@ fn count_as(
     }
     extra_runs::backoff::vote(state, &for_vote, reported.row);
     if reason != Reason::Good {
-        unanswered::on_slots(state, &for_vote);
+        older_unanswered::on_slots(state, &for_vote);
     }
     if reason.class() != Class::Missed && blindness::is_blind(state, &a.check) {
         blindness::update(state, &a.check);

@@ -28,7 +28,7 @@ pub(crate) fn applies_to(check: &CheckRecord) -> bool {
 
 /// Stores the cluster of a check. The check then stays there even if all own probers are deleted.
 pub(super) fn update(state: &mut State, fleet: &[Candidate], name: &str) {
-    if !state.follows(Rule::ServiceInOneCluster) {
+    if !state.follows(Rule::Placement) {
         return;
     }
     let Some(check) = state.checks.get(name) else { return };

@@ -10,7 +10,7 @@ use crate::checks::assign::{self, SlotSpan};
 use crate::checks::zones::{learning, record};
 use crate::ranking::Candidate;
 use crate::slo::ledger;
-use crate::state::{Rule, State};
+use crate::state::State;
 use crate::{number_key, pair_key};
 
 /// A check remembers this many zones beside those that run it.
@@ -43,11 +43,9 @@ pub(super) fn follow_choice(
     for prober in &choice.probers {
         record::entry(&mut zones.all, &prober.zone).is_placed = true;
     }
-    if state.follows(Rule::ZoneTicketStays) {
-        // The ticket ends now, so a zone that gets the check again needs a new one.
-        for zone in zones.all.iter_mut().filter(|zone| !zone.is_placed && zone.worked_at_us == 0) {
-            zone.is_told = false;
-        }
+    // The ticket ends now, so a zone that gets the check again needs a new one.
+    for zone in zones.all.iter_mut().filter(|zone| !zone.is_placed && zone.worked_at_us == 0) {
+        zone.is_told = false;
     }
     zones.hosts.retain(|host, _| fleet.iter().any(|prober| prober.host == *host));
     forget_former(&mut zones.all);

@@ -15,7 +15,7 @@ pub(super) fn on_join(state: &mut State, prober: &mut ProberRecord) {
     let departed = || state.departed.get(&prober.name)?.zone.as_deref();
     let old = state.probers.get(&prober.name).map(zone::of).or_else(departed);
     let new = zone::of(prober).to_owned();
-    if old == Some(new.as_str()) || !state.follows(Rule::ZoneRecordsLast) {
+    if old == Some(new.as_str()) || !state.follows(Rule::Placement) {
         return;
     }
     let others = || state.probers.iter().filter(|other| other.name != prober.name);

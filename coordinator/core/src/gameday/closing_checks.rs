@@ -7,7 +7,7 @@ use probity_proto::v1::*;
 
 use super::failure_words::describe_failures;
 use super::{clocks, faults, helper_steps, helpers, judge, readings, roles, sightings};
-use crate::state::{Rule, State};
+use crate::state::State;
 
 /// The checks that directly follow the last fault. Those behind a gate need its confirmation.
 fn steps_of<'a>(day: &GameDayRecord, plan: &'a GameDayPlan) -> Vec<&'a PlannedStep> {
@@ -19,7 +19,7 @@ fn steps_of<'a>(day: &GameDayRecord, plan: &'a GameDayPlan) -> Vec<&'a PlannedSt
 /// Advances the closing checks of an aborted game day. Returns whether the game day can end.
 pub(super) fn advance(state: &mut State, day: &mut GameDayRecord, plan: &GameDayPlan) -> bool {
     let steps = steps_of(day, plan);
-    if steps.is_empty() || day.injected_at_us == 0 || !state.follows(Rule::ClosingChecks) {
+    if steps.is_empty() || day.injected_at_us == 0 {
         return true;
     }
     if day.closing_since_us == 0 {

@@ -164,11 +164,7 @@ pub(super) fn close(state: &State, day: &mut GameDayRecord, plan: &GameDayPlan) 
             });
             let is_reported =
                 readings::is_reported(state, &plan.namespace, probe, clock.undone.at_us);
-            let partial_errors = if state.follows(Rule::AddedFields) {
-                super::partial_errors::of_step(day, probe, &clock)
-            } else {
-                None
-            };
+            let partial_errors = super::partial_errors::of_step(day, probe, &clock);
             outages.extend(of_step(state, day, probe, &clock).map(|time| StepOutage {
                 probe: probe.clone(),
                 step: clock.name.to_owned(),

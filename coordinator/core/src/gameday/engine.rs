@@ -17,7 +17,7 @@ use super::{
 use crate::alerting::conditions::watched;
 use crate::refusal::refused;
 use crate::state::facts::Moment;
-use crate::state::{Rule, State, events};
+use crate::state::{State, events};
 use crate::table::path_key;
 
 /// The reason in the report of a game day that two releases have worked on.
@@ -65,8 +65,7 @@ pub(crate) fn start(state: &mut State, op: &StartGameDay, actor: &str) -> Result
 fn check_may_start(state: &State, plan: &GameDayPlan) -> Result<(), Refused> {
     let running = || state.game_days.iter().filter(|day| day.phase() != GameDayPhase::Ended);
     let own = running().flat_map(|day| &day.plan).filter(|own| own.namespace == plan.namespace);
-    let all_max = if state.follows(Rule::NamespaceShares) { ALL_RUNNING_MAX } else { RUNNING_MAX };
-    let limits = [(running().count(), all_max), (own.count(), RUNNING_MAX)];
+    let limits = [(running().count(), ALL_RUNNING_MAX), (own.count(), RUNNING_MAX)];
     if let Some((_, max)) = limits.into_iter().find(|(count, max)| count >= max) {
         let message = format!("{max} game days are already running, which is the limit");
         return Err(refused(RefusalCode::Conflict, message));
@@ -160,7 +159,7 @@ pub(crate) fn on_halt(state: &mut State) {
 fn abort_all(state: &mut State, reason: &str) {
     for key in super::running(state) {
         if let Some(mut day) = state.game_days.get(&key).cloned() {
-            day.closing_cancelled = state.follows(Rule::ClosingChecks);
+            day.closing_cancelled = true;
             undo::abort(state, &mut day, reason);
             state.game_days.put(day);
         }

@@ -122,7 +122,7 @@ pub(crate) fn order_of(state: &State, a: &AssignmentRecord) -> Option<ExtraOrder
         due_us: turn_us as i64,
         until_us,
         every_us,
-        host: endpoint::rate_limit_key(state, check),
+        host: endpoint::rate_limit_key(check),
     })
 }
 

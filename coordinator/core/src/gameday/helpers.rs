@@ -6,7 +6,7 @@ use probity_proto::v1::*;
 
 use super::clocks;
 use super::timeline::Event;
-use crate::state::{Rule, State};
+use crate::state::State;
 
 pub(super) fn is_helper(fault: &FaultRecord) -> bool {
     fault.spec.as_ref().is_some_and(|spec| commands::is_helper(&spec.kind))
@@ -39,9 +39,6 @@ fn has_crashed(load: &FaultRecord) -> bool {
 
 /// Describes a load that failed before the game day stopped it.
 pub(super) fn load_crash(state: &State, plan: &GameDayPlan) -> Option<String> {
-    if !state.follows(Rule::LoadMustLast) {
-        return None;
-    }
     plan.load.iter().find_map(|load| {
         let crashed = of_step(state, load).find(|one| has_crashed(one))?;
         let why = match exit_code(crashed) {

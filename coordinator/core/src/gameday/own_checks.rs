@@ -24,8 +24,8 @@ const PREVIEWED_MAX: usize = 10;
 const STOPPING: [&str; 4] = ["network.partition", "network.reject", "process.", "pod."];
 
 /// The host of a check's target. On loopback, only the port tells two servers apart.
-fn place_of(state: &State, check: &CheckRecord) -> Option<String> {
-    let Endpoint { host, port } = endpoint(state, check)?;
+fn place_of(check: &CheckRecord) -> Option<String> {
+    let Endpoint { host, port } = endpoint(check)?;
     if is_loopback(&host) {
         return Some(format!("{host}:{}", port.unwrap_or_default()));
     }
@@ -49,15 +49,13 @@ pub(super) fn of_fault<'a>(
     }
     if let Some(role) = &step.role {
         let all = checks::records_of_probe(state, &plan.namespace, &role.probe);
-        places.extend(all.filter(|check| is_named(check)).filter_map(|c| place_of(state, c)));
+        places.extend(all.filter(|check| is_named(check)).filter_map(|c| place_of(c)));
     }
     let watched = watched::probes(state, plan);
     let all = state.checks.prefix(&key::prefix(&[&plan.namespace]));
     let others = all.filter(|check| !watched.contains(&check.probe));
     others
-        .filter(|check| {
-            is_named(check) || place_of(state, check).is_some_and(|p| places.contains(&p))
-        })
+        .filter(|check| is_named(check) || place_of(check).is_some_and(|p| places.contains(&p)))
         .take(CHECKS_MAX)
         .collect()
 }

@@ -20,8 +20,8 @@ use crate::alerting::forecast::unnotified::lacks_alerts;
 use crate::checks::zones::excuses;
 use crate::checks::zones::record::zone_of;
 use crate::slo::fault_periods;
+use crate::state::State;
 use crate::state::facts::Moment;
-use crate::state::{Rule, State};
 use crate::{checks, pair_prefix};
 
 const PAUSE_US: i64 = 30 * SECOND_US;
@@ -63,10 +63,9 @@ pub(super) fn is_suspected(state: &State, day: &GameDayRecord, plan: &GameDayPla
         let found = lockouts::find(state, day, plan, probe, &clock);
         lockouts::exceed_limits(state, day, plan, probe, &found)
     };
-    state.follows(Rule::SpareTargets)
-        && allowances(day).any(|(probe, allowance)| {
-            allowance.limit_test() == LimitTest::None && (recurs(probe) || is_locked_out(probe))
-        })
+    allowances(day).any(|(probe, allowance)| {
+        allowance.limit_test() == LimitTest::None && (recurs(probe) || is_locked_out(probe))
+    })
 }
 
 /// Says why the game day cannot pass: the test of a lockout has given it more time to recover.
@@ -92,7 +91,7 @@ pub(super) fn advance(
     plan: &GameDayPlan,
     deadline_us: Option<i64>,
 ) {
-    if day.abort_asked || !state.follows(Rule::SpareTargets) {
+    if day.abort_asked {
         return;
     }
     let now = state.now();

@@ -11,8 +11,8 @@ use super::{
 use crate::alerting::alerts::named::named;
 use crate::checks::prober_state;
 use crate::slo::fault_periods::{REJOIN_US_MAX, may_fail};
+use crate::state::State;
 use crate::state::facts::Moment;
-use crate::state::{Rule, State};
 use crate::{checks, pair_prefix};
 
 /// A wait shorter than this is not worth a line in the timeline.
@@ -140,8 +140,7 @@ pub(super) fn obstacle(state: &State, day: &GameDayRecord, plan: &GameDayPlan) -
 /// The alerts of a game day are real if their outage began before it. So the first fault waits for
 /// good runs, but not during a real outage, and not for ever.
 fn earlier_outage(state: &State, day: &GameDayRecord, plan: &GameDayPlan) -> Option<Obstacle> {
-    if !state.follows(Rule::SpareTargets)
-        || plan.notifications.is_none()
+    if plan.notifications.is_none()
         || day.injected_at_us != 0
         || state.now() >= day.started_at_us + judge::patience_us(state, day, plan)
     {

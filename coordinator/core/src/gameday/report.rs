@@ -13,7 +13,7 @@ use super::{clocks, down_time, faults, helpers, judge, partial_errors, version_1
 use crate::alerting::conditions::watched;
 use crate::checks::account;
 use crate::slo;
-use crate::state::{Rule, State};
+use crate::state::State;
 
 /// When faults end early, the game day's report describes at most this many of them. It sums up the
 /// rest, as in "2 more faults ended early".
@@ -196,9 +196,6 @@ fn measure(state: &State, day: &GameDayRecord, plan: &GameDayPlan) -> Vec<Measur
         Some(_) => judge::measure(state, day, plan),
         None => version_1::measure(state, day, plan),
     };
-    if !state.follows(Rule::AddedFields) {
-        return lines;
-    }
     for line in lines.iter_mut().filter(|line| line.kind() == MeasuredKind::Outage) {
         let clock = clocks::of_step(state, plan, &line.step).pop();
         let errors = clock.and_then(|clock| partial_errors::of_step(day, &line.subject, &clock));

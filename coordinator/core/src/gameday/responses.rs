@@ -9,7 +9,7 @@ use probity_proto::v1::*;
 use super::clocks;
 use crate::checks::assign::{self, SlotSpan};
 use crate::shortening::shortened;
-use crate::state::{Rule, State};
+use crate::state::State;
 use crate::{history, pair_key};
 
 /// As many probes as the chart shows.
@@ -49,7 +49,6 @@ pub(super) fn add(state: &mut State, key: &str, probe: &str, span: &SlotSpan<'_>
     let has_begun = begun.clone().next().is_some();
     let is_in_force = begun.any(|fault| fault.ended_at_us == 0 || due_us < fault.ended_at_us);
     drop(begun);
-    let keeps_traces = state.follows(Rule::AddedFields);
     let evidence = state.game_days.get_mut(key).and_then(|day| day.evidence.as_mut());
     let Some(own) = evidence.and_then(|e| e.responses.iter_mut().find(|r| r.probe == probe)) else {
         return;
@@ -72,12 +71,6 @@ pub(super) fn add(state: &mut State, key: &str, probe: &str, span: &SlotSpan<'_>
         Class::Bad if has_begun => {
             for run in row.details.iter().filter(|run| slots.contains(&run.n)) {
                 add_error(&mut own.errors, &row.prober, run);
-            }
-            if !keeps_traces {
-                for error in &mut own.errors {
-                    error.duration_us = 0;
-                    error.trace_id.clear();
-                }
             }
         }
         Class::Good | Class::Bad | Class::Missed => {}

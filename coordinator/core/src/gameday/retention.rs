@@ -27,7 +27,7 @@ pub(super) fn trim(state: &mut State) {
         let count =
             counts.entry(day.plan.as_ref().map(|p| (&p.namespace, &p.scenario))).or_insert(0);
         let namespace = day.plan.as_ref().map_or("", |plan| plan.namespace.as_str());
-        ranked.push((Reverse(*count), day.ended_at_us, key(day), state.share_of(namespace)));
+        ranked.push((Reverse(*count), day.ended_at_us, key(day), namespace));
         *count += 1;
     }
     ranked.sort();

@@ -145,11 +145,6 @@ fn add_extra(
     if is_counted {
         step_runs::add_extra(state, key, probe, &span);
         responses::add_extra(state, key, probe, &span, run);
-    }
-    if !state.follows(Rule::AddedFields) {
-        return Some(());
-    }
-    if is_counted {
         lanes::add_extra(state, key, probe, &span, pace_us);
         *extra_total(state, key, probe, span.reason)? += 1;
     }

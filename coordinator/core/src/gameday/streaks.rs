@@ -11,12 +11,10 @@ use probity_proto::v1::*;
 
 use crate::checks;
 use crate::checks::assign::{self, SlotSpan};
-use crate::state::{Rule, State};
+use crate::state::State;
 
 /// Limits the size of a game day. One outage takes three streaks for each target and prober.
 pub(super) const STREAKS_MAX: usize = 2_000;
-/// Up to command version 5, the probes without a time limit get only this part.
-pub(super) const UNJUDGED_MAX: usize = 400;
 /// A probe with many targets gets this many streaks for each of the first `TARGETS_MAX`.
 const OF_TARGET_MAX: usize = 12;
 const TARGETS_MAX: usize = 1_000;
@@ -88,8 +86,7 @@ pub(super) fn is_covered(day: &GameDayRecord, run: &RunStreak) -> bool {
 }
 
 /// Adds runs to the game day `key`.
-pub(super) fn add(state: &mut State, key: &str, probe: &str, mut new: RunStreak) {
-    new.is_rejected &= state.follows(Rule::AddedFields);
+pub(super) fn add(state: &mut State, key: &str, probe: &str, new: RunStreak) {
     let Some(day) = state.game_days.get(key) else { return };
     let (Some(plan), Some(evidence)) = (&day.plan, &day.evidence) else { return };
     if new.until_us <= day.started_at_us || is_dropped(day, probe) {
@@ -117,13 +114,6 @@ pub(super) fn add(state: &mut State, key: &str, probe: &str, mut new: RunStreak)
 }
 
 fn limit(state: &State, plan: &GameDayPlan, probe: &str) -> usize {
-    let mut own = expected(plan).filter(|e| e.probe == probe).peekable();
-    if !state.follows(Rule::OneMeasurement)
-        && own.peek().is_some()
-        && own.all(|e| e.outage_max_us + e.within_us + e.recovers_within_us == 0)
-    {
-        return UNJUDGED_MAX;
-    }
     let targets = checks::records_of_probe(state, &plan.namespace, probe).take(TARGETS_MAX).count();
     STREAKS_MAX.max(targets * OF_TARGET_MAX)
 }

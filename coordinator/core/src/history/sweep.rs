@@ -20,8 +20,8 @@ use super::cell;
 use super::coding::put_field;
 use super::open::{GRACE_US, read_zones, write_zones};
 use super::tier::Tier;
-use super::uptime::{self, Cutoff, Future};
-use crate::state::{Rule, State, log_gap};
+use super::uptime::{self, Future};
+use crate::state::{State, log_gap};
 use crate::table::Record;
 
 /// A segment is complete once it reaches this size.
@@ -133,7 +133,6 @@ fn take_cells(
     segment: &mut HistorySegmentRecord,
 ) -> Option<Vec<u8>> {
     let now = state.now();
-    let cutoff = Cutoff::of(state);
     let record = state.open_history.get_mut(check)?;
     let (mut zones, mut taken) = (read_zones(&record.zones), Vec::new());
     for zone in &mut zones {
@@ -152,7 +151,7 @@ fn take_cells(
         Some(check) => Future::Runs { interval_us: check.interval_us },
         None => Future::Deleted,
     };
-    let times = uptime::take_settled(record, tier, future, now, cutoff);
+    let times = uptime::take_settled(record, tier, future, now);
     if let Some(oldest) = times.total.first() {
         segment.from_us = segment.from_us.min(oldest.index.saturating_mul(tier.width_us));
         segment.until_us = now;
@@ -165,15 +164,13 @@ fn take_cells(
 }
 
 fn remove_old_segments(state: &mut State, tier: Tier, sweep: &mut HistorySweepRecord) {
-    let kept_us =
-        if state.follows(Rule::HistoryForYears) { tier.kept_us } else { tier.span_us_max };
     loop {
         let Some(oldest) = state.history_segments.prefix(tier.key()).next() else { return };
         // A corrected step of the clocks has not made the segment older.
         let time = state.calendar();
         let age_us =
             log_gap::aged_until_us(state) - time.ahead_us() - time.date_us(oldest.until_us);
-        let is_expired = age_us >= kept_us && !log_gap::is_date_doubted(state);
+        let is_expired = age_us >= tier.kept_us && !log_gap::is_date_doubted(state);
         if !is_expired && sweep.disk_bytes <= tier.disk_bytes_max {
             return;
         }

@@ -161,7 +161,7 @@ fn retire(state: &mut State, record: CheckRecord) {
         let mut all = Vec::from_iter(state.retired_checks.iter());
         all.sort_by_key(|retired| retired.gone_at_us);
         let kept = all.len() - RETIRED_KEPT / 10;
-        let checks = all.iter().map(|r| (state.share_of(&r.namespace), r.check.clone()));
+        let checks = all.iter().map(|r| (r.namespace.as_str(), r.check.clone()));
         for check in shares::surplus(checks, kept) {
             forget_one(state, &check);
         }

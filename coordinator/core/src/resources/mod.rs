@@ -23,7 +23,7 @@ use crate::alerting::conditions::slo_alerts;
 use crate::alerting::outbox::deleted_receivers;
 use crate::fleet::placement;
 use crate::refusal::refused;
-use crate::state::{Rule, State, audit, events, resource_key};
+use crate::state::{State, audit, events, resource_key};
 use admission::Change;
 use difference::difference;
 
@@ -116,9 +116,7 @@ fn put(
     let created_by = created_by.clone();
     if action != "unchanged" {
         note_probe(new, probes);
-        let written = if state.follows(Rule::AddedFields) { new.written.clone() } else { None };
         let old = state.resources.put(Resource {
-            written,
             generation,
             created_at_us,
             created_by,

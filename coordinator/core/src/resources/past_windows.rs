@@ -31,7 +31,7 @@ pub(super) fn remember(state: &mut State, window: &MaintenanceWindowRecord, end_
         spec: Some(spec),
     });
     if state.past_maintenance.len() > KEPT {
-        let all = state.past_maintenance.iter().map(|past| (state.share_of(&past.namespace), past));
+        let all = state.past_maintenance.iter().map(|past| (past.namespace.as_str(), past));
         let oldest = shares::surplus(all, KEPT).into_iter().next().map(Record::key);
         if let Some(oldest) = oldest {
             state.past_maintenance.remove(&oldest);

@@ -2,7 +2,7 @@
 
 use probity_proto::v1::EventRecord;
 
-use super::{Rule, State};
+use super::State;
 use crate::table::{number_key, refill};
 
 /// How many events are kept. The namespace with the most events loses its oldest.
@@ -34,16 +34,9 @@ pub(crate) fn record_about(
     refill(&mut event.episode, episode);
     state.index.events.add_event(&event);
     state.events.put(event);
-    if state.follows(Rule::NamespaceShares) {
-        if state.events.len() > EVENTS_KEPT
-            && let Some(old) = state.index.events.take_oldest_of_largest()
-        {
-            state.events.recycle(&number_key(old));
-        }
-    } else if let Some(old) = sequence.checked_sub(EVENTS_KEPT as u64)
-        && let Some(event) = state.events.get(&number_key(old))
+    if state.events.len() > EVENTS_KEPT
+        && let Some(old) = state.index.events.take_oldest_of_largest()
     {
-        state.index.events.remove_event(event);
         state.events.recycle(&number_key(old));
     }
 }

@@ -7,7 +7,7 @@
 use probity_proto::times::{DAY_US, HOUR_US, MINUTE_US};
 use probity_proto::v1::LogGap;
 
-use super::{Rule, State};
+use super::State;
 
 /// Notes the time since the previous command, which was applied at `before`.
 pub(crate) fn note(state: &mut State, before: i64) {
@@ -25,9 +25,6 @@ pub(crate) fn note(state: &mut State, before: i64) {
 /// The present difference to calendar time. A large one that no corrected step explains counts as
 /// 0: it comes from a clock that is behind, as with a dead battery.
 fn plausible_ahead_us(state: &State) -> i64 {
-    if !state.follows(Rule::HistoryOutlastsSteps) {
-        return 0;
-    }
     let era = state.meta().clock_eras.last();
     era.filter(|era| era.after_us != 0 || era.ahead_us < DAY_US).map_or(0, |era| era.ahead_us)
 }

@@ -398,11 +398,6 @@ impl State {
         self.meta().version >= rule.version()
     }
 
-    /// The share of a pool that a namespace uses. Up to command version 5, all use the same one.
-    pub(crate) fn share_of<'a>(&self, namespace: &'a str) -> &'a str {
-        if self.follows(Rule::NamespaceShares) { namespace } else { "" }
-    }
-
     /// Whether the cluster has a command version. It gets one when it is initialised, and no timer
     /// runs before that.
     pub fn has_version(&self) -> bool {

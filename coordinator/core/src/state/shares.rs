@@ -50,10 +50,6 @@ impl Shares {
         self.change(&Key::new(&event.namespace), |records| records.insert(event.sequence));
     }
 
-    pub(crate) fn remove_event(&mut self, event: &EventRecord) {
-        self.change(&Key::new(&event.namespace), |records| records.remove(&event.sequence));
-    }
-
     /// Finds the group with the most records, and removes its oldest record. Returns the
     /// sequence number of that record. In a tie, takes the group whose name sorts last.
     pub(crate) fn take_oldest_of_largest(&mut self) -> Option<u64> {

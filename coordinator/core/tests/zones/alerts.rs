@@ -291,7 +291,7 @@ fn zone_keeps_its_failing_vote_when_it_cannot_run_the_check_any_more() {
 }
 
 #[test]
-fn upgrade_pages_for_the_failures_that_the_last_release_blamed_on_a_prober() {
+fn upgrade_pages_for_the_failures_that_an_older_release_blamed_on_a_prober() {
     let sites = ["shop", "blog", "docs"].map(|name| site(name, |_| {}));
     let mut places = Places::of(World::at_version(5), &["fra", "sin"], sites.into());
     places.run(60);

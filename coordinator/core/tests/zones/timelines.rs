@@ -64,9 +64,12 @@ fn run_without_details_gets_the_median_duration_of_its_row() {
 fn runs_from_before_the_upgrade_begin_the_series() {
     let mut places = Places::of(World::at_version(5), &["fra"], shop());
     places.run(60);
+    let voters = &mut places.world.state.voters;
+    for voter in Vec::from_iter(voters.iter().cloned()) {
+        voters.put(probity_proto::v1::VoterRecord { series: Vec::new(), ..voter });
+    }
     let before = runs(&places.world);
     assert!(before.len() > 3, "{before:?}");
-    assert!(places.world.state.voters.iter().all(|voter| voter.series.is_empty()));
 
     places.world.apply(Op::SetClusterVersion(SetClusterVersion { version: COMMAND_VERSION }));
     places.run(20);

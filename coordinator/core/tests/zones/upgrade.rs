@@ -38,17 +38,13 @@ fn open_page_outlasts_the_upgrade_and_resolves() {
 }
 
 #[test]
-fn written_quorum_can_be_applied_during_the_upgrade_and_holds_after_it() {
+fn written_quorum_of_an_older_store_holds_after_the_upgrade() {
     let document_json = r#"{"spec":{"verdict":{"quorum":2}}}"#.to_owned();
     let old = Resource { document_json, ..site("shop", |_| {}) };
     let written = Some(WrittenSettings { has_quorum: true, ..WrittenSettings::default() }.into());
-    let put = vec![Resource { written: written.clone(), ..old.clone() }];
-    let op = Op::ApplyResources(ApplyResources { put, ..ApplyResources::default() });
-    let command = prost::Message::encode_to_vec(&Command { op: Some(op), ..Command::default() });
-    assert!(!probity_core::upgrade::waits_for_upgrade(&command));
 
     let mut places = Places::of(World::at_version(5), &["fra", "sin"], vec![old]);
-    places.world.apply(Op::SetClusterVersion(SetClusterVersion { version: 6 }));
+    places.world.apply(Op::SetClusterVersion(SetClusterVersion { version: COMMAND_VERSION }));
     places.run(60);
     places.fail(&["sin"]);
 

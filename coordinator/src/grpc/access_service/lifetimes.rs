@@ -77,6 +77,5 @@ pub(super) fn describe_lockout(state: &State) -> RevokeReply {
     if !is_in_future(covers_until_s) {
         return RevokeReply::default();
     }
-    let blocks_enrolment = !access::has_revocation_ids(state);
-    RevokeReply { covers_until_s, blocks_enrolment, ..RevokeReply::default() }
+    RevokeReply { covers_until_s, ..RevokeReply::default() }
 }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use probity_core::alerting::outage::{self, Outage, Status};
 use probity_core::alerting::{AlertSource, HasSource, incidents};
-use probity_core::{COMMAND_VERSION, State, assign, checks, slo};
+use probity_core::{State, assign, checks, slo};
 use probity_proto::check::CheckName;
 use probity_proto::reason::{Class, from_number};
 use probity_proto::v1::command::Op;
@@ -60,9 +60,6 @@ pub(crate) struct Truth {
     reported: BTreeMap<(u64, u64), bool>,
     /// The assignments and slots that were handed out while no fault was active, until they start.
     pub(crate) undisturbed: BTreeSet<(u64, u64)>,
-    /// The resolved episodes that count bad runs from before their start. The last release adds
-    /// late runs to an outage without moving its start. Those runs must still have failed.
-    overcounted: BTreeSet<String>,
     pub(crate) counts: Counts,
 }
 
@@ -152,7 +149,7 @@ impl Truth {
             let open: Vec<&AssignmentRecord> = open.filter(|a| a.until_us == 0).collect();
             let wrong = wrong_start(&outage, &runs)
                 .or_else(|| wrong_end(&outage, &runs))
-                .or_else(|| wrong_count(&mut self.overcounted, state, episode, &outage, &runs));
+                .or_else(|| wrong_count(&outage, &runs));
             let newest = outage::newest(state, episode).unwrap_or(outage);
             if let Some(wrong) = wrong.or_else(|| self.wrong_status(state, &newest, &runs, &open)) {
                 return Some(format!("{}: {wrong}: {outage:?}", episode.id));
@@ -287,25 +284,8 @@ fn wrong_end(outage: &Outage, runs: &[&Run]) -> Option<&'static str> {
     (!has_run_near(runs, true, outage.end_us)).then_some("no run failed at its end")
 }
 
-/// Verifies the number of bad runs of an outage. See [`Truth::overcounted`] for the exception.
-fn wrong_count(
-    overcounted: &mut BTreeSet<String>,
-    state: &State,
-    episode: &EpisodeRecord,
-    outage: &Outage,
-    runs: &[&Run],
-) -> Option<&'static str> {
-    let have_failed_since = |start_us: i64| {
-        let period = start_us..=outage.last_bad_us;
-        let bad = runs.iter().filter(|run| run.is_bad && period.contains(&run.due_us));
-        outage.bad_runs <= bad.count() as u64
-    };
-    if have_failed_since(outage.start_us - tolerance_us(runs)) {
-        return None;
-    }
-    if state.meta().version < COMMAND_VERSION && episode.resolved_at_us != 0 {
-        overcounted.insert(episode.id.clone());
-    }
-    let is_excused = overcounted.contains(&episode.id) && have_failed_since(i64::MIN);
-    (!is_excused).then_some("fewer runs failed")
+fn wrong_count(outage: &Outage, runs: &[&Run]) -> Option<&'static str> {
+    let period = outage.start_us - tolerance_us(runs)..=outage.last_bad_us;
+    let bad = runs.iter().filter(|run| run.is_bad && period.contains(&run.due_us));
+    (outage.bad_runs > bad.count() as u64).then_some("fewer runs failed")
 }

@@ -12,7 +12,7 @@ use super::permit::episodes_mut;
 use crate::alerting::HasSource;
 use crate::checks::assign::SlotSpan;
 use crate::slo::bad_runs;
-use crate::state::{Rule, State};
+use crate::state::State;
 
 /// An alert names this many of its blind checks.
 const EXAMPLES_MAX: usize = 3;
@@ -41,12 +41,11 @@ pub(crate) fn update_periods(state: &mut State, id: &str, mut periods: Vec<BadRu
 
 /// Extends the newest period of failure to runs that were reported late.
 pub(crate) fn add_late_runs(state: &mut State, id: &str, late: BadRuns) {
-    let moves_start = state.follows(Rule::LateRunsMoveStart);
     let Some(episode) = episodes_mut(state).get_mut(id) else { return };
     if let Some(runs) = &mut episode.outage
         && late.last_us - runs.last_us >= runs.interval_us as i64
     {
-        let first_us = if moves_start { runs.first_us.min(late.first_us) } else { runs.first_us };
+        let first_us = runs.first_us.min(late.first_us);
         *runs = BadRuns { first_us, bad: runs.bad.max(late.bad), ..late };
     }
 }
@@ -115,8 +114,7 @@ pub(crate) fn set_uncounted_checks(state: &mut State, id: &str, notice: Uncounte
 
 /// Adds a check to the notice about a zone that does not count for it.
 pub(crate) fn add_uncounted_check(state: &mut State, id: &str, example: uncounted_zone::Example) {
-    let is_later = state.follows(Rule::ZoneTicketStays)
-        && state.episodes.get(id).is_some_and(|episode| episode.fired_at_us < state.now());
+    let is_later = state.episodes.get(id).is_some_and(|episode| episode.fired_at_us < state.now());
     let evidence = episodes_mut(state).get_mut(id).and_then(|episode| episode.evidence.as_mut());
     if let Some(Problem::UncountedZone(told)) = evidence.and_then(|e| e.problem.as_mut()) {
         told.checks += 1;

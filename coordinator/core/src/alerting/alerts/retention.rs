@@ -41,8 +41,8 @@ pub(crate) fn trim(state: &mut State, spared: &BTreeSet<String>) {
         done.into_iter().partition(|episode| staying.get(&episode.incident) != Some(&false));
     kept.extend(of_closed);
     old.sort_unstable_by_key(|episode| episode.number);
-    let removable = old.iter().map(|e| (state.share_of(&e.namespace), Some(*e)));
-    let others = kept.iter().map(|e| (state.share_of(&e.namespace), None));
+    let removable = old.iter().map(|e| (e.namespace.as_str(), Some(*e)));
+    let others = kept.iter().map(|e| (e.namespace.as_str(), None));
     let surplus = shares::surplus(removable.chain(others), EPISODES_KEPT);
     let ids: BTreeSet<&String> = surplus.iter().flatten().map(|e| &e.id).collect();
     let mut whole: BTreeSet<u64> = surplus.iter().flatten().map(|e| e.incident).collect();

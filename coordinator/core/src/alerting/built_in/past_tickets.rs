@@ -10,7 +10,7 @@ use crate::alerting::alerts::regional;
 use crate::alerting::conditions::past_outages::{is_failing, outage_of};
 use crate::alerting::muting::hours;
 use crate::checks::zones::record;
-use crate::state::{Rule, State};
+use crate::state::State;
 use crate::table::{pair_prefix, path_key};
 
 const OPEN_US: i64 = 15 * 60 * 1_000_000;
@@ -39,8 +39,7 @@ fn ignores_failures(state: &State, ticket: &EpisodeRecord) -> bool {
         record::find(check, &notice.zone).is_some_and(|zone| zone.is_placed && zone.is_told)
             && !record::counts(check, &notice.zone)
     };
-    state.follows(Rule::ZoneTicketStays)
-        && state.checks.prefix(&key::prefix(&[&ticket.namespace])).any(is_ignored)
+    state.checks.prefix(&key::prefix(&[&ticket.namespace])).any(is_ignored)
 }
 
 /// The tickets that are open.

@@ -28,7 +28,7 @@ use crate::checks::zones::record;
 use crate::checks::zones::view::{self, Condition, ZoneView};
 use crate::checks::{assign, prober_state};
 use crate::ranking;
-use crate::state::{Rule, State};
+use crate::state::State;
 use crate::table::Record;
 
 /// A new zone gets this time, so that one notice has the results of most checks.
@@ -118,9 +118,7 @@ fn reason(state: &State, check: &CheckRecord, view: &ZoneView<'_>) -> Option<Rea
     let a = assign::of_check(state, &check.check).find(|a| a.prober == voter.prober)?;
     let prober = prober_state::of(voter);
     let is_settled = prober.has_missed(RUNS_MIN) || prober.has_passed(RUNS_MIN);
-    let is_overdue = state.follows(Rule::ZoneTicketStays)
-        && prober.is_missing_runs()
-        && state.now() - a.from_us >= WAIT_MAX_US;
+    let is_overdue = prober.is_missing_runs() && state.now() - a.from_us >= WAIT_MAX_US;
     if record::find(check, view.zone)?.is_told
         || state.now() - a.from_us < GATHER_US
         || !is_settled && !is_overdue
@@ -191,9 +189,6 @@ fn open_notice(
 
 /// Updates the open notices at the end of a round.
 pub(crate) fn refresh(state: &mut State) {
-    if !state.follows(Rule::ZoneTicketStays) {
-        return;
-    }
     let open = past_tickets::open(state).filter(|ticket| regional::notice_of(ticket).is_some());
     for ticket in open.cloned().collect::<Vec<_>>() {
         list_as_alert(state, &ticket.id);

@@ -30,8 +30,8 @@ use crate::checks::results;
 use crate::checks::zones::record;
 use crate::checks::{assign, verdict};
 use crate::slo::{self, bad_runs, buckets, burn, policy};
+use crate::state::State;
 use crate::state::hosts::is_one_host;
-use crate::state::{Rule, State};
 use crate::table::Record;
 use crate::table::{pair_key, path_key};
 
@@ -212,8 +212,7 @@ fn measure(
             verdict::effective_vote(state, check, &a.prober) == Verdict::Down
                 || looks::sees_share(a, voter)
                 // With a long interval, one bad run can complete a recurring failure.
-                || state.follows(Rule::RecurrenceByRuns)
-                    && outage.is_some_and(|r| r.bad == 1 && voter.last_bad_at_us == r.first_us)
+                || outage.is_some_and(|r| r.bad == 1 && voter.last_bad_at_us == r.first_us)
                 || outage
                     .is_some_and(|r| bad_runs::is_partial(r) && voter.last_bad_at_us >= r.first_us)
         }),

@@ -14,7 +14,7 @@ use crate::alerting::alerts::{decisions, definitions};
 use crate::alerting::outages::outage::{self, Status};
 use crate::alerting::{AlertSource, HasSource};
 use crate::slo::fault_periods;
-use crate::state::{Rule, State, slos};
+use crate::state::{State, slos};
 use crate::{checks, pair_prefix};
 
 /// Makes a new episode a rehearsal, if a game day with `notifications` explains it.
@@ -54,10 +54,8 @@ pub(crate) fn explains(state: &State, day: &GameDayRecord, episode: &EpisodeReco
         earlier.plan.iter().any(|p| p.namespace == plan.namespace && p.scenario == plan.scenario)
             && fault_periods::of(state, earlier, probe).iter().any(|p| p.contains(&runs.first_us))
     };
-    let is_second_attempt =
-        || state.follows(Rule::SpareTargets) && state.game_days.iter().any(began_in);
     covers(runs.last_us)
-        && (covers(runs.first_us) || is_second_attempt())
+        && (covers(runs.first_us) || state.game_days.iter().any(began_in))
         && !lacks_recovery(state, day, episode)
 }
 

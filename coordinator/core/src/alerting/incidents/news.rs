@@ -10,7 +10,7 @@ use probity_proto::{ResourceKind, key};
 
 pub use crate::alerting::alerts::definitions::probe_of;
 use crate::refusal::refused;
-use crate::state::{Rule, State, audit, resource_key, shares};
+use crate::state::{State, audit, resource_key, shares};
 use crate::table::Record;
 
 /// Maximum number of news items in the cluster. At the limit, a new item replaces the oldest item
@@ -115,11 +115,11 @@ fn begin(state: &mut State, op: &PublishNews) -> Result<NewsRecord, Refused> {
         ..NewsRecord::default()
     };
     if own.len() >= NAMESPACE_NEWS_KEPT || state.news.len() >= NEWS_KEPT {
-        let oldest = if own.len() < NAMESPACE_NEWS_KEPT && state.follows(Rule::NamespaceShares) {
+        let oldest = if own.len() < NAMESPACE_NEWS_KEPT {
             let all = state.news.iter().map(|news| (news.namespace.as_str(), news));
             shares::surplus(all, NEWS_KEPT - 1).first().copied()
         } else {
-            own.first().copied().or_else(|| state.news.iter().min_by_key(|n| n.at_us))
+            own.first().copied()
         };
         if let Some(key) = oldest.map(Record::key) {
             state.news.remove(&key);

@@ -15,7 +15,7 @@ use crate::checks::assign::SlotSpan;
 use crate::checks::zones::evaluation::{Evaluation, Pattern};
 use crate::checks::zones::record;
 use crate::slo::{self, bad_runs, budget, ledger};
-use crate::state::{Rule, State, outage_key};
+use crate::state::{State, outage_key};
 use crate::table::{Key, Record, pair_key};
 
 /// If a quorum of probers sees this share of the results fail, the outage goes on.
@@ -188,8 +188,7 @@ fn firing_ppm(state: &State, outage: &OutageRecord) -> Option<u64> {
     let own = outage.episodes.iter().filter_map(|id| state.episodes.get(id));
     let mut episodes: Vec<&EpisodeRecord> = own.collect();
     // If the outage ended while it fails again, the bad runs that can renew an alert would be lost.
-    let have_resolved = episodes.iter().all(|episode| episode.resolved_at_us != 0);
-    if episodes.is_empty() || have_resolved && state.follows(Rule::OpenBurnsKeepOutages) {
+    if episodes.iter().all(|episode| episode.resolved_at_us != 0) {
         episodes.extend(subjects::burn_episodes(state, subjects::of(outage)));
     }
     let is_urgent = episodes.iter().any(|episode| episode.is_urgent());
@@ -209,7 +208,7 @@ pub(super) fn recent(state: &State, subject: &OutageSubject, since_us: i64) -> O
     if !subject.rule.is_empty() && subject.limit_us == 0 {
         spans.retain(|span| record::speaks_for_failing(state, check, &span.assignment.prober));
     }
-    if subject.limit_us == 0 && state.follows(Rule::SpreadPages) {
+    if subject.limit_us == 0 {
         spans.retain(|span| !has_recovered_alone(state, check, &span.assignment.prober));
     }
     // A prober that still reaches the target does not make its outage a partial one.

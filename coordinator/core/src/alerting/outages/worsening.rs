@@ -14,7 +14,7 @@ use crate::checks::zones::evaluation::{CountedZone, Evaluation};
 use crate::checks::zones::record;
 use crate::checks::{prober_state, verdict};
 use crate::slo::bad_runs;
-use crate::state::{Rule, State};
+use crate::state::State;
 use crate::table::{Key, Record, pair_prefix};
 
 /// A partial outage has become full after this many bad runs in a row from a quorum of probers.
@@ -91,8 +91,7 @@ fn widen(state: &mut State, key: &str, runs: BadRuns) {
 /// The bad runs of a check that is down again, after a ticket has said that too few zones fail.
 fn after_ticket(state: &State, outage: &OutageRecord) -> Option<BadRuns> {
     let subject = subjects::of(outage);
-    if !state.follows(Rule::SpreadPages)
-        || subject.kind() != SubjectKind::Check
+    if subject.kind() != SubjectKind::Check
         || subject.limit_us != 0
         || subjects::is_regional(outage)
     {
@@ -138,10 +137,7 @@ pub(super) fn full_failure(state: &State, outage: &OutageRecord) -> Option<BadRu
 /// the bad runs since then. Each zone is reported once per outage.
 fn spread(state: &State, outage: &OutageRecord) -> Option<(String, BadRuns)> {
     let subject = subjects::of(outage);
-    if !state.follows(Rule::SpreadPages)
-        || subject.kind() != SubjectKind::Check
-        || subject.limit_us != 0
-    {
+    if subject.kind() != SubjectKind::Check || subject.limit_us != 0 {
         return None;
     }
     let episodes = subjects::present_episodes(state, outage);
@@ -222,22 +218,6 @@ fn covered_until_us(told: &EpisodeRecord, round_us: u64) -> i64 {
         return told.fired_at_us;
     }
     (told.fired_at_us + RESTART_US).saturating_add_unsigned(round_us)
-}
-
-/// Whether `new` is a relapse in all zones, while the message about `told` said that some work.
-/// Only the last release needs this rule, because [`spread`] includes it.
-pub(crate) fn has_returned_everywhere(
-    state: &State,
-    outage: &OutageRecord,
-    told: &EpisodeRecord,
-    new: &EpisodeRecord,
-) -> bool {
-    let Some(check) = subjects::check(state, subjects::of(outage)) else { return false };
-    let mut zones = working_zones(told).iter().filter_map(|zone| record::find(check, zone));
-    !state.follows(Rule::SpreadPages)
-        && zones.any(|zone| zone.vote() == ZoneVote::Fails)
-        && working_zones(new).is_empty()
-        && (!told.is_ongoing() || subjects::burn(new).is_none())
 }
 
 fn working_zones(episode: &EpisodeRecord) -> &[String] {

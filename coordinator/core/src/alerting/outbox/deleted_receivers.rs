@@ -8,7 +8,7 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::{DeletedReceiverRecord, OutboxRecord, ReceiverSpec, Resource};
 
 use super::stage::{Stage, Transition};
-use crate::state::{Rule, State};
+use crate::state::State;
 use crate::table::{Record, path_key};
 
 /// The settings of a deleted receiver that still needs resolves.
@@ -27,9 +27,6 @@ pub fn for_row<'a>(state: &'a State, row: &OutboxRecord) -> Option<&'a ReceiverS
 /// Keeps a deleted receiver, and removes the notifications about alerts that it does not have.
 pub(crate) fn on_deleted(state: &mut State, resource: &Resource) {
     let Some(Spec::Receiver(spec)) = &resource.spec else { return };
-    if !state.follows(Rule::ResolvesOutliveReceiver) {
-        return;
-    }
     let rows = state.outbox.prefix(&key::prefix(&[&resource.namespace]));
     let open = rows.filter(|row| row.receiver == resource.name && is_open(row));
     let open: Vec<OutboxRecord> = open.cloned().collect();

@@ -10,14 +10,11 @@ use super::stage::{Stage, Transition};
 use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::alerts::firings;
 use crate::alerting::recipients::routes::{self, Audience};
-use crate::state::{Rule, State};
+use crate::state::State;
 use crate::table::Record;
 
 /// Queues the alert of `row` again if it fires, and its receiver's last message was a resolve.
 pub(super) fn correct(state: &mut State, row: &OutboxRecord) {
-    if !state.follows(Rule::RepeatAfterLateResolve) {
-        return;
-    }
     match routes::audience(state, &row.namespace, &row.receiver) {
         Some(Audience::Readers | Audience::Webhook) => {}
         // A pager's resolve closes only its own key, and Alertmanager gets the latest episode.

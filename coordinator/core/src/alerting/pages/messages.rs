@@ -24,7 +24,7 @@ use crate::alerting::alerts::failure::{self, HasFailure, TOGETHER_US};
 use crate::alerting::alerts::labels::{self, Labels};
 use crate::alerting::incidents::coverage;
 use crate::alerting::muting::silences;
-use crate::alerting::outages::{ending, subjects, worsening};
+use crate::alerting::outages::{ending, subjects};
 use crate::alerting::outbox::stage::Stage;
 use crate::alerting::recipients::routes::BY_INCIDENT;
 use crate::slo::bad_runs;
@@ -110,14 +110,7 @@ impl<'a> Notified<'a> {
             let episodes = subjects::present_episodes(self.state, outage);
             let lines = episodes.filter_map(|e| self.lines.get(e.id.as_str()).copied());
             let own = lines.filter(|old| old.incident() == new.incident() && self.fits(*old, new));
-            let own: Vec<Line<'a>> = own.collect();
-            let told = own.iter().rfind(|old| !old.row.covered);
-            if told.is_some_and(|old| {
-                worsening::has_returned_everywhere(self.state, outage, old.episode, new.episode)
-            }) {
-                return None;
-            }
-            found = Some(own.into_iter().rfind(|old| accept(*old))?);
+            found = Some(own.filter(|old| accept(*old)).last()?);
         }
         found
     }

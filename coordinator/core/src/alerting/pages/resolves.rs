@@ -17,7 +17,7 @@ use crate::alerting::muting::holds;
 use crate::alerting::outages::{ending, subjects};
 use crate::alerting::outbox::stage::Stage;
 use crate::alerting::recipients::routes::{self, Audience};
-use crate::state::{Rule, State};
+use crate::state::State;
 use crate::table::{Key, Record};
 
 /// Returns the steps for the rows of a channel whose alerts have ended.
@@ -68,8 +68,7 @@ pub(super) fn plan(state: &State, channel: &Channel<'_>) -> Vec<(Key, Step)> {
 
 /// Whether a chat has got the same outage again under a later key, whose resolve is enough.
 fn resolves_for(state: &State, new: Line<'_>, old: Line<'_>) -> bool {
-    state.follows(Rule::OneResolve)
-        && old.episode.awaits_outage_end()
+    old.episode.awaits_outage_end()
         && new.row.group > old.row.group
         && new.row.delivered_revision != 0
         && !new.row.covered

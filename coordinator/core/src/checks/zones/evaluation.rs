@@ -2,7 +2,7 @@
 //! Verdicts, alerts, drills and game days all apply the evaluator's threshold through this file.
 
 pub(crate) use probity_evaluator::Pattern;
-use probity_evaluator::{Explanation, Fleet, Release, Unit, Vote, Zone, probers_needed};
+use probity_evaluator::{Explanation, Fleet, Unit, Vote, Zone, probers_needed};
 use probity_proto::bugs::{self, Bug};
 use probity_proto::reason::Class;
 use probity_proto::v1::*;
@@ -10,7 +10,7 @@ use probity_proto::v1::*;
 use super::{excuses, record};
 use crate::checks::conversions::{load_verdict, load_zone_state, store_verdict};
 use crate::checks::electorate;
-use crate::state::{Rule, State};
+use crate::state::State;
 use crate::{pair_key, ranking};
 
 /// A zone that counts for a check.
@@ -188,11 +188,6 @@ impl<'a> Evaluation<'a> {
             quorum: self.quorum,
             probers_max: placement.map_or(usize::MAX, ranking::prober_count),
             awaits_first_runs: self.awaits_first_runs(),
-            release: if self.state.follows(Rule::AbsentZones) {
-                Release::Current
-            } else {
-                Release::Last
-            },
         }
     }
 

@@ -73,7 +73,7 @@ pub(crate) fn learn(state: &mut State, span: &SlotSpan<'_>) -> bool {
 fn had_same_target(state: &State, check: &CheckRecord, a: &AssignmentRecord) -> bool {
     let stored = state.assignments.get(&number_key(a.id));
     let spec = stored.and_then(|a| CheckSpec::decode(&a.spec[..]).ok());
-    record::is_same_target(state, check, &CheckRecord { spec, ..CheckRecord::default() })
+    record::is_same_target(check, &CheckRecord { spec, ..CheckRecord::default() })
 }
 
 /// What to remember of the prober's host.
@@ -90,7 +90,7 @@ fn of_host(state: &State, span: &SlotSpan<'_>) -> Option<Reason> {
     let is_first_good =
         span.reason == Reason::Good && state.assignments.get(&number_key(a.id))?.good == 0;
     if known == Some(Reason::Good)
-        || (is_first_good || known.is_some()) && record::is_loopback(state, check)
+        || (is_first_good || known.is_some()) && record::is_loopback(check)
     {
         return Some(Reason::Good);
     }

@@ -33,8 +33,9 @@ fn has_written_quorum(state: &State, probe: &Resource, spec: &ProbeSpec) -> bool
 /// Lets an edited check keep what it has learnt of its zones. A new host name must not make an
 /// outage look like a private target.
 pub(crate) fn inherit(state: &State, new: &mut CheckRecord, old: &CheckRecord) {
-    let is_same_target = is_same_target(state, new, old);
-    if (is_same_target || state.follows(Rule::ZoneRecordsLast))
+    let is_same_target = is_same_target(new, old);
+    let is_current = state.follows(Rule::Placement);
+    if (is_same_target || is_current)
         && let Some((own, known)) = new.zones.as_mut().zip(old.zones.as_ref())
     {
         own.all.clone_from(&known.all);
@@ -45,7 +46,7 @@ pub(crate) fn inherit(state: &State, new: &mut CheckRecord, old: &CheckRecord) {
             own.hosts.retain(|_, reason| is_same_target && *reason == Reason::Good as i32);
         }
     }
-    if state.follows(Rule::RemovedZones) {
+    if is_current {
         release_failing_zones(new, old, state.now());
     }
 }
@@ -66,8 +67,8 @@ fn release_failing_zones(new: &mut CheckRecord, old: &CheckRecord, now: i64) {
     }
 }
 
-pub(crate) fn is_same_target(state: &State, one: &CheckRecord, other: &CheckRecord) -> bool {
-    endpoint(state, one) == endpoint(state, other)
+pub(crate) fn is_same_target(one: &CheckRecord, other: &CheckRecord) -> bool {
+    endpoint(one) == endpoint(other)
 }
 
 /// The zone of a known prober.
@@ -149,8 +150,8 @@ pub(crate) fn inability(check: &CheckRecord, prober: &ProberRecord) -> Option<Re
     of_host(check, zone::host_of(prober)).filter(|reason| reason.is_inability())
 }
 
-pub(crate) fn is_loopback(state: &State, check: &CheckRecord) -> bool {
-    endpoint(state, check).is_some_and(|to| addresses::is_loopback(&to.host))
+pub(crate) fn is_loopback(check: &CheckRecord) -> bool {
+    endpoint(check).is_some_and(|to| addresses::is_loopback(&to.host))
 }
 
 pub(crate) fn is_safe_to_repeat(check: &CheckRecord) -> bool {

@@ -11,7 +11,7 @@ use super::evaluation::{CountedZone, Evaluation};
 use super::record;
 use crate::checks::conversions::{load_verdict, load_zone_state, store_zone_state};
 use crate::checks::{assign, electorate};
-use crate::state::{Rule, State};
+use crate::state::State;
 
 /// Stores the present vote of each zone.
 pub(crate) fn update(state: &mut State, name: &str) {
@@ -29,8 +29,7 @@ pub(crate) fn update(state: &mut State, name: &str) {
         // A maintenance window that pauses the check removes no zone.
         let is_removed = zone.vote() == ZoneVote::Fails
             && !zone.is_placed
-            && record::all(check).iter().any(|other| other.is_placed)
-            && state.follows(Rule::RemovedZones);
+            && record::all(check).iter().any(|other| other.is_placed);
         new.removed_at_us = if is_removed { state.now() } else { 0 };
         match vote {
             ZoneVote::None => new.working_since_us = 0,

@@ -1,8 +1,9 @@
-//! Completes the revocations that had no effect before command version 6.
+//! Completes the revocations that had no effect in an earlier release.
 //!
-//! `ca revoke` stored a pasted token as a name. The token stayed valid, and viewers could read its
-//! secret in the audit log. The command also revoked only one of the two tokens of a `cluster grow`
-//! line. An older store or backup can hold such records, so this module outlives its rule.
+//! Up to 0.5.0, `ca revoke` stored a pasted token as a name. The token stayed valid, and viewers
+//! could read its secret in the audit log. The command also revoked only one of the two tokens of a
+//! `cluster grow` line. Up to 0.6.0, it stored `Token/ID` and `serial=HEX` as names too. Any older
+//! store or backup can hold such records.
 
 use std::collections::BTreeSet;
 
@@ -18,6 +19,9 @@ pub(super) fn complete(state: &mut State) {
     for id in exposed_ids(state) {
         revoke(state, &id, "its secret was stored by `ca revoke`");
     }
+    for misread in Vec::from_iter(state.revocations.iter().cloned()) {
+        complete_misread(state, misread);
+    }
     let revoked = state.tokens.iter().filter(|token| token.revoked_at_us != 0);
     let paired = revoked.filter_map(|token| tokens::paired(state, &token.id));
     for id in Vec::from_iter(paired.map(|token| token.id.clone())) {
@@ -26,6 +30,29 @@ pub(super) fn complete(state: &mut State) {
     redact_revocations(state);
     redact_audit(state);
     redact_errors(state);
+}
+
+/// Revokes the token or the certificate that a revoked name stands for.
+fn complete_misread(state: &mut State, misread: RevocationRecord) {
+    let subject = misread.subject.to_ascii_lowercase();
+    if let Some(id) = subject.strip_prefix("name/token/") {
+        return revoke(state, id, "`ca revoke` took its id for a name");
+    }
+    // openssl prints whole bytes without leading zeros, as the cluster stores them.
+    let Some(serial) = subject.strip_prefix("name/serial=") else { return };
+    let subject = format!("serial/{serial}");
+    if serial.bytes().all(|byte| byte.is_ascii_hexdigit()) && !state.revocations.holds(&subject) {
+        state.revocations.remove(&misread.subject);
+        state.revocations.put(RevocationRecord { subject, ..misread });
+        state.meta_mut().access_revision += 1;
+        let reason = "`ca revoke` took its serial number for a name";
+        record_audit(state, &format!("Certificate/{serial}"), reason);
+    }
+}
+
+fn record_audit(state: &mut State, subject: &str, reason: &str) {
+    let command = Command { actor: "upgrade".to_owned(), ..Command::default() };
+    audit::record(state, &command, "revoke", subject, "", reason);
 }
 
 /// The ids of the stored tokens that a revocation or its reason contains.
@@ -45,9 +72,8 @@ fn find_stored<'s>(state: &'s State, pasted: PastedToken<'_>) -> Option<&'s Toke
 
 fn revoke(state: &mut State, id: &str, reason: &str) {
     if state.tokens.get(id).is_some_and(|token| token.revoked_at_us == 0) {
-        let command = Command { actor: "upgrade".to_owned(), ..Command::default() };
         tokens::revoke(state, id);
-        audit::record(state, &command, "revoke", &format!("Token/{id}"), "", reason);
+        record_audit(state, &format!("Token/{id}"), reason);
     }
 }
 

@@ -9,9 +9,6 @@ use std::sync::LazyLock;
 
 use prost::encoding::{WireType, decode_key, decode_varint};
 
-/// The last release may drop `Resource.written`, because the migration derives it again.
-const DERIVED_FIELD: (&str, u32) = ("Resource", 900);
-
 /// A protobuf type as the last release knows it.
 enum Known {
     /// The numbers of the fields, each with its type if that is a message or an enum.
@@ -57,9 +54,7 @@ fn knows_all(name: &str, mut bytes: &[u8]) -> Option<()> {
             Known::Message(fields) => {
                 let (number, wire_type) = decode_key(&mut bytes).ok()?;
                 let value = take_value(wire_type, &mut bytes)?;
-                if (name, number) != DERIVED_FIELD
-                    && let Some(inner) = fields.get(&u64::from(number))?
-                {
+                if let Some(inner) = fields.get(&u64::from(number))? {
                     knows_all(inner, value)?;
                 }
             }

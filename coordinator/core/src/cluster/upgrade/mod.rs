@@ -21,16 +21,13 @@ use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use prost::Message as _;
 
-use crate::checks::older_documents;
-use crate::fleet::last_release::{join_times, sickness};
-use crate::fleet::{rebalance, service_names};
 use crate::gameday;
 use crate::refusal::refused;
-use crate::state::{Rule, State, audit};
+use crate::state::{State, audit};
 
 /// The newest command version that this build understands. A cluster can use a version only if
 /// every member understands it.
-pub const COMMAND_VERSION: u32 = 6;
+pub const COMMAND_VERSION: u32 = 7;
 /// The command version of the last release, the oldest that may run beside this build.
 pub const LAST_RELEASE_VERSION: u32 = COMMAND_VERSION - 1;
 
@@ -95,33 +92,13 @@ pub(crate) fn set_version(
 pub(crate) fn migrate(state: &mut State, version: u32) {
     older_stores::convert(state);
     older_stores::plan_again(state);
-    let had_zones = state.follows(Rule::Zones);
-    let had_settings = state.follows(Rule::TypedSettings);
+    let before = state.meta().version;
     let members = state.members.iter().map(|m| m.id).collect();
     let meta = state.meta_mut();
     meta.version = version;
     meta.is_converted = false;
     meta.unaligned_members = members;
-    if !had_settings && state.follows(Rule::TypedSettings) {
-        older_documents::migrate(state);
-    }
-    // The end of an older log can also raise the version to one without zones.
-    if !had_zones && state.follows(Rule::Zones) {
-        older_zones::add_zones(state);
-    }
-    if state.follows(Rule::RevokesPairedToken) {
-        failed_revocations::complete(state);
-    }
-    if state.follows(Rule::OnlySelfCheckExcludes) {
-        sickness::migrate(state);
-    }
-    if state.follows(Rule::OldestZoneFirst) {
-        join_times::migrate(state);
-    }
-    if state.follows(Rule::ServiceInOneCluster)
-        && state.checks.iter().any(service_names::applies_to)
-    {
-        rebalance::place_all(state);
-    }
+    older_stores::complete(state, before);
+    failed_revocations::complete(state);
     gameday::abort_for_upgrade(state);
 }

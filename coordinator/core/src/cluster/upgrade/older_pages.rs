@@ -1,4 +1,4 @@
-//! Resolves the pages that only the rules of a release up to 0.4.0 have sent (rule R4).
+//! Resolves the pages that only the rules of a release up to 0.5.0 have sent (rule R4).
 //!
 //! Today's rules may not fire an alert at the end of an older log, or give it another number. But
 //! the log also has each delivery, with the episode's id, from which a pager's key follows. A row
@@ -33,8 +33,7 @@ pub(super) fn note(state: &mut State, effect: &EffectDone) {
     if !is_pager || is_drill || effect.revision != 1 || is_sent(state, episode, receiver) {
         return;
     }
-    let names_cluster = state.follows(Rule::KeysNameCluster);
-    let cluster_id = if names_cluster { state.meta().cluster_id.clone() } else { String::new() };
+    let Some(cluster_id) = key_prefix(state, episode) else { return };
     state.outbox.put(OutboxRecord {
         episode: format!("{NOTE_MARK}{episode}"),
         namespace: namespace.to_owned(),
@@ -44,6 +43,20 @@ pub(super) fn note(state: &mut State, effect: &EffectDone) {
         suppressed: true,
         ..OutboxRecord::default()
     });
+}
+
+/// What the older release began the key of an episode with. 0.5.0 included the time at which the
+/// alert fired, which is known only if today's rules fire that alert too, under any number.
+fn key_prefix(state: &State, episode: &str) -> Option<String> {
+    if state.follows(Rule::KeysNameTime) {
+        let (alert, _) = episode.rsplit_once('#')?;
+        let own = state.episodes.iter().filter(|e| e.id.rsplit_once('#').unzip().0 == Some(alert));
+        own.max_by_key(|e| e.number).map(|e| e.cluster_id.clone())
+    } else if state.follows(Rule::KeysNameCluster) {
+        Some(state.meta().cluster_id.clone())
+    } else {
+        Some(String::new())
+    }
 }
 
 /// Removes the notes, and queues a resolve for each of their keys that no alert uses.

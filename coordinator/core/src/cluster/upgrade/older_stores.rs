@@ -8,13 +8,14 @@
 use probity_proto::check::CheckName;
 use probity_proto::v1::*;
 
-use super::older_pages;
+use super::{older_pages, older_zones};
 use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::built_in::blind;
 use crate::alerting::conditions::slo_alerts;
 use crate::alerting::incidents::migration;
 use crate::alerting::{self, AlertSource, HasSource};
-use crate::fleet::{push, rebalance};
+use crate::checks::older_documents;
+use crate::fleet::{older_probers, push, rebalance, service_names};
 use crate::slo::recount;
 use crate::state::{State, desired_changes};
 use crate::table::{Record, pair_prefix};
@@ -23,9 +24,9 @@ use crate::table::{Record, pair_prefix};
 /// and a prober with a later revision would raise `ProbityWentBack`.
 const REVISION_JUMP: u64 = 1 << 20;
 
-/// Whether the state has the command version of a release up to 0.4.0.
+/// Whether the state has the command version of a release up to 0.5.0.
 fn is_older(state: &State) -> bool {
-    matches!(state.meta().version, 1..=4)
+    matches!(state.meta().version, 1..=5)
 }
 
 /// Gives the records of an older release today's shape.
@@ -77,6 +78,9 @@ pub(super) fn plan_again(state: &mut State) {
     older_pages::resolve_noted(state);
     state.meta_mut().desired_revision += REVISION_JUMP;
     desired_changes::mark_all_changed(state);
+    if state.meta().version == 5 {
+        return;
+    }
     if state.meta().version == 4 {
         recount::mark_differences(state);
         return;
@@ -91,6 +95,25 @@ pub(super) fn plan_again(state: &mut State) {
     push::on_dates_moved(state);
     if state.probers.iter().any(|prober| !prober.alive || prober.sick) {
         rebalance::place_all(state);
+    }
+}
+
+/// Adds what the records of the command version `before` lack. Call this after the version is
+/// raised. The end of an older log can also raise it to a version that is not the current one.
+pub(super) fn complete(state: &mut State, before: u32) {
+    let gained = before + 1..=state.meta().version;
+    if gained.contains(&6) {
+        older_documents::migrate(state);
+    }
+    if gained.contains(&5) {
+        older_zones::add_zones(state);
+    }
+    if gained.contains(&6) {
+        older_probers::end_suspicions(state);
+        older_probers::date_joins(state);
+        if state.checks.iter().any(service_names::applies_to) {
+            rebalance::place_all(state);
+        }
     }
 }
 

@@ -52,7 +52,7 @@ fn zones_of(state: &State, check: &CheckRecord) -> Option<Box<CheckZones>> {
         if let Some(met_us) = exceeded.and_then(|limits| a.thresholds_us.get(limits)) {
             known.fast_us = *met_us;
         }
-        if a.good > 0 && record::is_loopback(state, check) && zones.hosts.len() < zone::ZONES_MAX {
+        if a.good > 0 && record::is_loopback(check) && zones.hosts.len() < zone::ZONES_MAX {
             zones.hosts.insert(zone::host_of(prober).to_owned(), Reason::Good as i32);
         }
     }

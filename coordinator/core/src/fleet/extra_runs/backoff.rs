@@ -16,7 +16,7 @@ use probity_proto::v1::*;
 use crate::checks::assign::SlotSpan;
 use crate::checks::zones::record;
 use crate::checks::{looks, prober_state, votes};
-use crate::state::{Rule, State};
+use crate::state::State;
 use crate::{pair_key, pair_prefix, ranking};
 
 pub(super) const UNAVAILABLE: u32 = 503;
@@ -45,7 +45,7 @@ fn voters_of_zone<'a>(state: &'a State, a: &AssignmentRecord) -> Vec<&'a VoterRe
 fn find_cause(state: &State, span: &SlotSpan<'_>, row: &ReportRow) -> Option<String> {
     let a = span.assignment;
     let is_503 = |run: &RunDetail| run.n == span.first_n && run.http_status == UNAVAILABLE;
-    if !row.details.iter().any(is_503) || !state.follows(Rule::UnavailableCounts) {
+    if !row.details.iter().any(is_503) {
         return None;
     }
     let latest = voters_of_zone(state, a).into_iter().max_by_key(|voter| voter.last_at_us)?;

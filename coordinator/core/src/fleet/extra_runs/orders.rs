@@ -130,7 +130,7 @@ impl<'a> Situation<'a> {
         let need = need as i32;
         let mut plan = ExtraPlan { need, pace_us, runs, ran_at_us, order: None };
         if due_us < until_us {
-            let host = endpoint::rate_limit_key(self.state, self.check);
+            let host = endpoint::rate_limit_key(self.check);
             plan.order = Some(ExtraOrder { need, due_us, until_us, host, every_us: 0 });
         }
         Some(plan)

@@ -4,16 +4,16 @@ use probity_proto::reason::{self, Class};
 use probity_proto::slots;
 use probity_proto::v1::*;
 
-use super::backoff::{self, LIMIT_US, UNAVAILABLE};
+use super::backoff::{self, LIMIT_US};
 use crate::alerting::conditions::probe_alerts;
 use crate::alerting::outages;
 use crate::checks::assign::{self, SlotSpan};
 use crate::checks::details;
 use crate::checks::zones::{learning, record};
 use crate::checks::{looks, prober_state, recency, verdict};
-use crate::fleet::last_release::unanswered;
+use crate::fleet::older_unanswered;
 use crate::fleet::{blindness, comparison, flapping, standings};
-use crate::state::{Rule, State};
+use crate::state::State;
 use crate::{history, number_key, pair_key, pair_prefix};
 
 const TOO_MANY_REQUESTS: u32 = 429;
@@ -57,7 +57,7 @@ pub(in crate::fleet) fn count(state: &mut State, row: &ReportRow) {
     let details = vec![run.clone()];
     let mut own = ReportRow { details, clock_error_us: row.clock_error_us, ..ReportRow::default() };
     backoff::vote(state, &span, Some(&own));
-    unanswered::on_slots(state, &span);
+    older_unanswered::on_slots(state, &span);
     if blindness::is_blind(state, &a.check) {
         blindness::update(state, &a.check);
     }
@@ -72,16 +72,13 @@ pub(in crate::fleet) fn count(state: &mut State, row: &ReportRow) {
 /// the extra run itself may have reached begins no failure.
 fn is_news(state: &State, a: &AssignmentRecord, run: &RunDetail, at_us: i64) -> bool {
     let voter = state.voters.get(&pair_key(&a.check, &a.prober));
-    let is_new = a.extra_plan.as_ref().is_some_and(|plan| plan.need() == ExtraNeed::Vote);
-    let drops_503 = run.http_status == UNAVAILABLE && !state.follows(Rule::UnavailableCounts);
-    let may_be_limit = run.http_status == TOO_MANY_REQUESTS || is_new && drops_503;
     let is_too_soon = |voter: &VoterRecord| {
-        (run.http_status == TOO_MANY_REQUESTS || drops_503)
-            && prober_state::of(voter).is_passing()
+        prober_state::of(voter).is_passing()
             && at_us - voter.last_at_us < LIMIT_US
             && !looks::sees_share(a, voter)
     };
-    let is_refused = may_be_limit && has_just_worked(state, a) || voter.is_some_and(is_too_soon);
+    let is_refused = run.http_status == TOO_MANY_REQUESTS
+        && (has_just_worked(state, a) || voter.is_some_and(is_too_soon));
     a.until_us == 0
         && !is_refused
         && voter.is_none_or(|voter| voter.last_at_us < at_us)

@@ -11,8 +11,8 @@ use probity_proto::v1::*;
 
 use crate::addresses;
 use crate::checks::pace;
+use crate::state::State;
 use crate::state::facts::Fact;
-use crate::state::{Rule, State};
 
 /// A check is asked at most once in this time, and the request lapses after it.
 const GAP_US: i64 = 5 * MINUTE_US;
@@ -37,10 +37,7 @@ pub(crate) fn recheck_hosts(state: &mut State) {
         }
     }
     // A game day's own fault must not cause pages that its plan did not predict.
-    if hosts.is_empty()
-        || !state.follows(Rule::HostRechecks)
-        || state.game_days.iter().any(|day| day.ended_at_us == 0)
-    {
+    if hosts.is_empty() || state.game_days.iter().any(|day| day.ended_at_us == 0) {
         return;
     }
     let mut names = Vec::new();

@@ -5,14 +5,14 @@ use probity_proto::v1::*;
 
 use super::case::Line;
 use crate::gameday::helpers;
-use crate::state::{Rule, State};
+use crate::state::State;
 
 /// One line for each host on which a check has ended, and for each check that an abort has skipped.
 pub(super) fn lines(state: &State, day: &GameDayRecord, plan: &GameDayPlan) -> Vec<Line> {
     let mut lines = Vec::new();
     for (position, step) in plan.steps.iter().enumerate() {
         let is_unstarted = !step.helpers.is_empty() && helpers::of_step(state, step).count() == 0;
-        if is_unstarted && day.abort_asked && state.follows(Rule::ClosingChecks) {
+        if is_unstarted && day.abort_asked {
             let why = format!("check {} did not run", step.name);
             lines.push(Line { position, ..new_line(step, &step.name).unknown(why) });
         }

@@ -8,7 +8,6 @@ mod checks;
 mod ending;
 mod explored;
 mod failover;
-mod last_release;
 mod moved;
 mod older_stores;
 mod receivers;

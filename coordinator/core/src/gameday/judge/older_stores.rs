@@ -1,4 +1,5 @@
-//! How 0.4.0 judges `outageAtMost`: by the likely length of an outage.
+//! How 0.4.0 judges `outageAtMost`: by the likely length of an outage (`Rule::Proof`). And how
+//! releases up to 0.5.0 judge `verdict: up` (`Rule::OneMeasurement`).
 
 use std::ops::Range;
 
@@ -9,8 +10,8 @@ use super::case::{Case, Line};
 use super::failover::unless_undone;
 use super::steady;
 use crate::checks;
-use crate::gameday::down_time;
 use crate::gameday::streaks::STREAKS_MAX;
+use crate::gameday::{down_time, step_runs};
 use crate::slo::fault_periods::rejoin_us;
 
 pub(super) fn outage(case: &Case<'_>, limit_us: u64) -> Line {
@@ -59,4 +60,27 @@ pub(super) fn outage(case: &Case<'_>, limit_us: u64) -> Line {
         }
         line
     }
+}
+
+/// Evaluates the runs of a step in which the verdict was never "down".
+pub(super) fn stays_up(case: &Case<'_>, line: Line, errors_max_ppm: Option<u32>) -> Line {
+    if let Some(doubt) = case.doubt() {
+        return line.unknown(doubt);
+    }
+    let is_failing = if case.extra_runs().next().is_some() {
+        case.extra_runs().any(|runs| runs.bad > runs.good)
+            || errors_max_ppm.is_none() && had_outage(case)
+    } else {
+        case.runs().any(|runs| step_runs::is_short_outage(case.state, runs))
+    };
+    if is_failing {
+        let note = format!("{}; too short for the verdict down", steady::counts(case));
+        return line.judged(false, "was failing", note);
+    }
+    line.judged(true, "up", steady::sample(case))
+}
+
+fn had_outage(case: &Case<'_>) -> bool {
+    down_time::of_step(case.state, case.day, case.subject, &case.clock)
+        .is_none_or(|time| time.least_us > 0 && !time.lasting.is_empty())
 }

@@ -24,8 +24,7 @@ pub(super) fn applies(case: &Case<'_>) -> bool {
 /// Whether the step had an outage. Its runs can show one that was too short for the verdict.
 pub(super) fn had_outage(case: &Case<'_>) -> bool {
     case.was(Reading::Bad)
-        || case.state.follows(Rule::RecoveryWithoutVerdict)
-            && applies(case)
+        || applies(case)
             && down_time::of_step(case.state, case.day, case.subject, &case.clock)
                 .is_some_and(|time| !time.lasting.is_empty())
 }

@@ -10,7 +10,7 @@ use probity_proto::v1::*;
 
 use super::case::{Case, Line};
 use super::steady::{self, counts};
-use super::{failover, last_release};
+use super::{failover, older_stores};
 use crate::gameday::interruptions::{Interruption, Kind};
 use crate::gameday::{down_time, step_runs};
 use crate::state::Rule;
@@ -25,7 +25,7 @@ pub(super) fn line(case: &Case<'_>, errors_max_ppm: Option<u32>) -> Line {
         return line.judged(false, "was down", counts(case));
     }
     let evaluate =
-        if case.state.follows(Rule::OneMeasurement) { by_runs } else { last_release::by_runs };
+        if case.state.follows(Rule::OneMeasurement) { by_runs } else { older_stores::stays_up };
     let mut line = evaluate(case, line, errors_max_ppm);
     if !line.measured.ok {
         return line;

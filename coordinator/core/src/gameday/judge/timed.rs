@@ -18,8 +18,8 @@ use crate::gameday::failure_words::{NO_OUTAGE, NOT_FIRED};
 use crate::gameday::sightings::reading_of;
 use crate::gameday::{external, partial_errors, readings, step_runs};
 use crate::slo;
+use crate::state::State;
 use crate::state::facts::Moment;
-use crate::state::{Rule, State};
 
 pub(super) fn lines(case: &Case<'_>, expect: &Expect) -> Vec<Line> {
     let mut lines = Vec::new();
@@ -202,7 +202,7 @@ fn paged(case: &Case<'_>, expected: &AlertExpectation) -> Line {
 /// Failures from before the step count towards burn rates and recurrences. So an alert can meet a
 /// limit that it would miss in a first outage.
 fn unless_hastened(case: &Case<'_>, line: Line) -> Line {
-    if !line.measured.ok || !case.state.follows(Rule::NoHeadStart) {
+    if !line.measured.ok {
         return line;
     }
     match least_time_to_fire_us(case) {

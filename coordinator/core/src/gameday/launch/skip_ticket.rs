@@ -8,16 +8,13 @@ use probity_proto::v1::*;
 use crate::alerting::built_in::{self, BuiltInAlert};
 use crate::gameday::failure_ticket::REASON_BYTES_MAX;
 use crate::shortening::shortened;
-use crate::state::{Rule, State};
+use crate::state::State;
 
 /// The ticket fires after this many skips in a row.
 const SKIPS_MIN: u32 = 3;
 
 /// Counts the outcome of one scheduled time, and fires or resolves the ticket.
 pub(super) fn update(state: &mut State, key: &str, outcome: LaunchOutcome, description: &str) {
-    if !state.follows(Rule::SkippedScheduleTicket) {
-        return;
-    }
     let Some(mut record) = state.scenarios.get(key).cloned() else { return };
     let Some(progress) = &mut record.schedule else { return };
     let ticket =

@@ -4,7 +4,10 @@ use probity_proto::reason::Class;
 use probity_proto::v1::*;
 
 use crate::checks::assign::{self, SlotSpan};
-use crate::gameday::streaks::{STREAKS_MAX, UNJUDGED_MAX, expected, is_of};
+use crate::gameday::streaks::{STREAKS_MAX, expected, is_of};
+
+/// The probes without a time limit get only this part of the streaks.
+const UNJUDGED_MAX: usize = 400;
 
 pub(in crate::gameday) fn add(day: &mut GameDayRecord, probe: &str, span: &SlotSpan<'_>) {
     let (Some(plan), Some(evidence)) = (&day.plan, &mut day.evidence) else { return };

@@ -14,6 +14,6 @@ mod times;
 
 pub use results::on_extra_run;
 pub(super) use results::{on_slots, take_back};
-pub(super) use settle::{Cutoff, Future, read_open, take_settled};
+pub(super) use settle::{Future, read_open, take_settled};
 pub(super) use times::is_lane;
 pub use times::{DownSpan, TimeCell, Times};

@@ -6,7 +6,7 @@ use probity_proto::reason::Class;
 use probity_proto::v1::*;
 use probity_proto::zone;
 
-use super::settle::{Cutoff, settle};
+use super::settle::settle;
 use super::timeline::{Stretch, Timeline};
 use crate::checks::assign::{self, SlotSpan};
 use crate::history::records::{ensure_record, probe_of};
@@ -80,11 +80,10 @@ fn add(state: &mut State, a: &AssignmentRecord, runs_us: RangeInclusive<i64>, re
         surplus_us = surplus_until_us(&timeline, state.now());
     }
     let timeline = timeline.write();
-    let cutoff = Cutoff::of(state);
     let Some(record) = state.open_history.get_mut(&a.check) else { return };
     record.timeline = timeline;
     if let Some(until_us) = surplus_us {
-        settle(record, until_us, cutoff);
+        settle(record, until_us);
     }
 }
 

@@ -11,7 +11,6 @@ use super::times::{DownSpan, TimeCell, Times};
 use crate::history::coding::{put_field, take_field};
 use crate::history::open::ZONES_MAX;
 use crate::history::tier::Tier;
-use crate::state::{Rule, State};
 
 /// For this long and two intervals, another prober can add its results, or turn out to be sick.
 const OPEN_US: i64 = 15 * MINUTE_US;
@@ -30,32 +29,12 @@ pub(crate) enum Future {
     Deleted,
 }
 
-/// Where the time that a tier counts is cut off. This limits the work after a long pause.
-#[derive(Debug, Clone, Copy)]
-pub(crate) enum Cutoff {
-    /// In each period without a change, so the results before a gap in the log still count.
-    EachPeriod,
-    /// Once for the whole timeline, up to command version 5. That version also stores no gaps.
-    Timeline,
-}
-
-impl Cutoff {
-    pub(crate) fn of(state: &State) -> Cutoff {
-        if state.follows(Rule::HistoryOutlastsSteps) {
-            Cutoff::EachPeriod
-        } else {
-            Cutoff::Timeline
-        }
-    }
-}
-
 /// Settles what is old enough, and takes the times of one tier out of the record.
 pub(crate) fn take_settled(
     record: &mut OpenHistoryRecord,
     tier: Tier,
     future: Future,
     now: i64,
-    cutoff: Cutoff,
 ) -> Times {
     match future {
         Future::Runs { interval_us } => {
@@ -63,10 +42,10 @@ pub(crate) fn take_settled(
             let stretches = Timeline::read(&record.timeline).stretches;
             let newest_us = stretches.iter().map(|s| s.last_us).max().unwrap_or(0).min(now);
             let open_us = OPEN_US.saturating_add_unsigned(interval_us.saturating_mul(2));
-            settle(record, newest_us.saturating_sub(open_us) / HOUR_US * HOUR_US, cutoff);
+            settle(record, newest_us.saturating_sub(open_us) / HOUR_US * HOUR_US);
         }
         Future::Deleted => {
-            settle(record, now, cutoff);
+            settle(record, now);
             record.timeline = Vec::new();
         }
     }
@@ -80,7 +59,7 @@ pub(crate) fn take_settled(
 pub(crate) fn read_open(record: &OpenHistoryRecord, tier: Tier, now: i64) -> Times {
     let mut times = std::mem::take(&mut read_tiers(&record.times)[tier.id as usize]);
     let timeline = Timeline::read(&record.timeline);
-    count(&mut times, tier, &timeline, now, Cutoff::EachPeriod);
+    count(&mut times, tier, &timeline, now);
     times.is_ongoing = times.outages.last().is_some_and(|last| is_ongoing(last, &timeline, now));
     times
 }
@@ -109,14 +88,14 @@ fn resumes_outage(next: &Stretch<'_>, all: &[Stretch<'_>]) -> bool {
 }
 
 /// Moves the time before `until_us` from the timeline into the times.
-pub(super) fn settle(record: &mut OpenHistoryRecord, until_us: i64, cutoff: Cutoff) {
+pub(super) fn settle(record: &mut OpenHistoryRecord, until_us: i64) {
     let mut timeline = Timeline::read(&record.timeline);
     if timeline.stretches.is_empty() || until_us <= timeline.settled_us {
         return;
     }
     let mut tiers = read_tiers(&record.times);
     for (tier, times) in Tier::ALL.into_iter().zip(&mut tiers) {
-        count(times, tier, &timeline, until_us, cutoff);
+        count(times, tier, &timeline, until_us);
     }
     timeline.settled_us = until_us;
     record.times = write_tiers(&tiers);
@@ -137,30 +116,23 @@ fn write_tiers(tiers: &[Times; 2]) -> Vec<u8> {
 }
 
 /// Counts each period in which no result changes.
-fn count(times: &mut Times, tier: Tier, timeline: &Timeline<'_>, until_us: i64, cutoff: Cutoff) {
-    let from_us = match cutoff {
-        Cutoff::EachPeriod => timeline.settled_us,
-        Cutoff::Timeline => timeline.settled_us.max(until_us - tier.span_us_max),
-    };
+fn count(times: &mut Times, tier: Tier, timeline: &Timeline<'_>, until_us: i64) {
+    let from_us = timeline.settled_us;
     let stretches = timeline.aligned();
     let edges = stretches.iter().flat_map(|stretch| [stretch.from_us, stretch.until_us]);
     let mut edges: Vec<i64> = edges.map(|at_us| at_us.max(from_us).min(until_us)).collect();
     edges.sort_unstable();
     edges.dedup();
-    let in_outage = Vec::from_iter(stretches.iter().map(|stretch| match cutoff {
-        Cutoff::EachPeriod => stretch.is_outage() || resumes_outage(stretch, &stretches),
-        Cutoff::Timeline => stretch.is_outage(),
-    }));
+    let in_outage = stretches.iter().map(|s| s.is_outage() || resumes_outage(s, &stretches));
+    let in_outage = Vec::from_iter(in_outage);
     for pair in edges.windows(2) {
         let all = stretches.iter().zip(in_outage.iter().copied());
         let standing = all.filter(|(s, _)| (s.from_us..s.until_us).contains(&pair[0]));
+        // This limits the work after a long pause.
         let start_us = pair[0].max(pair[1] - tier.span_us_max);
         count_period(times, tier, standing, start_us / 1_000..pair[1] / 1_000);
     }
-    match cutoff {
-        Cutoff::EachPeriod => add_gaps(times, timeline, until_us),
-        Cutoff::Timeline => {}
-    }
+    add_gaps(times, timeline, until_us);
 }
 
 /// Adds each gap that begins by `until_us` in full, because its bad run then leaves the timeline.
@@ -273,7 +245,7 @@ mod tests {
         for settled_s in [0, 50, 100, 120, 150, 300] {
             let mut record = record_of(&[(true, 10, 100), (true, 150, 200)]);
 
-            settle(&mut record, settled_s * SECOND_US, Cutoff::EachPeriod);
+            settle(&mut record, settled_s * SECOND_US);
 
             let gap = DownSpan { from_ms: 100_000, until_ms: 150_000, down_ms: 0 };
             assert_eq!(read_open(&record, Tier::HOURS, HOUR_US).gaps, [gap], "{settled_s}");
@@ -281,14 +253,12 @@ mod tests {
     }
 
     #[test]
-    fn long_gap_and_gap_of_the_last_release_are_not_stored() {
-        for (next_s, cutoff) in [(4_000, Cutoff::EachPeriod), (150, Cutoff::Timeline)] {
-            let mut record = record_of(&[(true, 10, 100), (true, next_s, 5_000)]);
+    fn long_gap_is_not_stored() {
+        let mut record = record_of(&[(true, 10, 100), (true, 4_000, 5_000)]);
 
-            settle(&mut record, 2 * HOUR_US, cutoff);
+        settle(&mut record, 2 * HOUR_US);
 
-            assert!(read_open(&record, Tier::HOURS, 2 * HOUR_US).gaps.is_empty(), "{cutoff:?}");
-        }
+        assert_eq!(read_open(&record, Tier::HOURS, 2 * HOUR_US).gaps, []);
     }
 
     #[test]

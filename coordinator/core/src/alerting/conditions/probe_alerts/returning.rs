@@ -12,7 +12,7 @@ use crate::checks::assign::{self, SlotSpan};
 use crate::checks::zones::evaluation::{Evaluation, Pattern};
 use crate::checks::{self, looks, results, verdict};
 use crate::slo::bad_runs;
-use crate::state::{Rule, State};
+use crate::state::State;
 use crate::table::{pair_key, pair_prefix};
 
 /// The alert describes the runs of this time, and ends when none of them is bad. Otherwise it would
@@ -89,8 +89,7 @@ fn look_back<'a>(state: &'a State, check: &str, for_us: u64, awaited: Awaited) -
     let voters = state.voters.prefix(&pair_prefix(check));
     let newest_us = voters.map(|voter| voter.last_at_us).max()?;
     let recent_us = newest_us - window_us.min(WINDOW_MAX_US) + 1;
-    let since_us =
-        if state.follows(Rule::RecurrenceByRuns) { newest_us - window_us + 1 } else { recent_us };
+    let since_us = newest_us - window_us + 1;
     let returns = |own: &[SlotSpan<'_>], round_us| {
         recurs(state, own, condition.runs_needed(round_us), awaited)
     };
