@@ -1,5 +1,5 @@
 //! The kinds of objects that `get`, `describe` and `delete` take, and their names on the command
-//! line. The columns of each kind are in `cmd/tables.rs`.
+//! line. The columns of each kind are in `render/tables.rs`.
 
 use probity_proto::ResourceKind;
 

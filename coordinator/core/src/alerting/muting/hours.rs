@@ -1,7 +1,7 @@
 //! The hours of routes: which receivers of an alert have to wait.
 //!
 //! The leader commits when a route opens and closes. While it is closed, the outbox has no
-//! notifications for its receivers; `routing/opening.rs` adds them later. An urgent alert never
+//! notifications for its receivers; `pages/opening.rs` adds them later. An urgent alert never
 //! waits unless another receiver takes it (rule R17).
 
 use std::collections::{BTreeMap, BTreeSet};
