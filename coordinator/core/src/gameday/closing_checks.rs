@@ -2,6 +2,9 @@
 //!
 //! An aborted game day can have lost data too. Its result stays "aborted", and its expectations are
 //! evaluated before the checks, because their limits must not run out while no fault is active.
+//!
+//! The checks wait until the probes are up again, for at most the wait limit. A check that is
+//! stopped or does not run is unknown.
 
 use probity_proto::v1::*;
 

@@ -2,6 +2,9 @@
 //!
 //! The load starts after the checks that precede the first fault, and stops before those that
 //! follow the last. So these checks see data that no longer changes.
+//!
+//! If the load cannot start, no fault is injected. If it exits early, the game day continues, but
+//! an error makes a pass inconclusive. An error while the load is being stopped fails nothing.
 
 use probity_proto::v1::*;
 

@@ -3,6 +3,9 @@
 //! The least length goes from the first bad run to the last, while enough probers fail. The
 //! greatest goes from the good run before to the good answer after. It includes each time in which
 //! any prober fails, or none has an answer.
+//!
+//! The likely length goes from the first bad run to the next good one, and includes the times in
+//! which requests wait for a response.
 
 use std::collections::BTreeSet;
 use std::ops::Range;

@@ -5,6 +5,11 @@
 //! and then resume. A target that works after the pause and then fails again has a rate limit, and
 //! the game day is inconclusive. Otherwise its failures count: a real outage can end during the
 //! pause too. Scheduled runs and alerts go on meanwhile (rule R20).
+//!
+//! A test of partial failures begins if they go on after the undo and `recoversWithin`, or if a
+//! scheduled run fails and the scenario does not expect the probe's alerts. A test of a lockout
+//! begins if it lasts 10 s beyond the undo, fails a scheduled run of a probe with alerts, or is the
+//! second in its step.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

@@ -2,6 +2,9 @@
 //!
 //! The plan lists each target that allows the step, and a choice only removes some of them. So it
 //! can never go beyond the allow lists, or beyond what a second person has approved.
+//!
+//! A step waits for a clear choice, unless it is a member of a parallel step that begins after the
+//! others.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

@@ -2,6 +2,9 @@
 //!
 //! Only the leader knows the pods. While a turn waits, the leader plans that step again and commits
 //! the answer. The turn takes at most as many pods as the plan that a person has seen.
+//!
+//! A turn waits up to about `maxDuration` for a matching pod, and cannot begin if the scenario has
+//! changed since the plan.
 
 use probity_proto::v1::*;
 

@@ -1,5 +1,8 @@
 //! Lists the new urgent alerts of `alertSources` that a scenario does not name. One with the
 //! `matchLabels` of its source is an unexpected page. A source without any requires a severity.
+//!
+//! If the list of all alerts is too large, the guard sees only those with `matchLabels`, and the
+//! plan and the result warn of that.
 
 use probity_proto::v1::*;
 

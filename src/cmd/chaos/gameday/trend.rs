@@ -4,6 +4,8 @@
 //! A fault begins anywhere between two runs of a probe, so equal game days differ by up to one
 //! interval. Only a delay beyond that counts. The interval is that of the earlier game days,
 //! because a probe that now runs less often does detect later.
+//!
+//! Results of `gameday observe` are compared only if their command was the same.
 
 use std::process::ExitCode;
 

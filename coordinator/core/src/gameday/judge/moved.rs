@@ -1,4 +1,7 @@
 //! Judges `movesWithin`. A service can stay up only because a fault has missed its aim.
+//!
+//! The line is unknown if the deadline falls between the new holder's last bad run and its first
+//! good one.
 
 use probity_proto::times::{exact, measured};
 use probity_proto::v1::*;

@@ -3,6 +3,7 @@
 //!
 //! `maxErrors` replaces that limit for the errors that it counts. It permits neither hanging
 //! requests nor an outage that begins after the undo. Errors that outlast the fault count too.
+//! If they are within the limit, but go on when the game day stops waiting, the line is unknown.
 
 use std::collections::BTreeSet;
 
