@@ -3,6 +3,7 @@
 //!
 //! A member that is cut off cannot know whether the others still work, and its state grows old. So
 //! it repeats an alert only to the replicas that still have it.
+//! Without the permission to list the alerts of an Alertmanager, it repeats all firing alerts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -11,6 +11,8 @@
 //! its results count (rule R9).
 //!
 //! `per_run` is another form of the self-check, which judges single runs instead of the prober.
+//!
+//! While a name server on another host answers, unanswered pings to the gateway fail nothing.
 
 mod gateway;
 pub(crate) mod per_run;

@@ -1,5 +1,8 @@
 //! Assignments: which prober runs a check, and from when until when. The planned runs are counted
 //! from these intervals (rule R1).
+//!
+//! A hash decides when in each interval a check runs. So runs are spread evenly, and a restart does
+//! not change their times.
 
 use std::collections::BTreeSet;
 

@@ -3,6 +3,10 @@
 //! Requests do not enter the log, so each member has a [`Watch`] for those that it serves. The
 //! member reports the result as a warning, from which the watch resumes after a restart. A
 //! credential leaves the warning when it is revoked, replaced or unused, but not when it expires.
+//!
+//! A later token or certificate of the same name and kind replaces a credential, and so does a
+//! renewal. A pool invitation is in use while one of its probers is listed, or a host has recently
+//! joined with it.
 
 use std::collections::{BTreeMap, BTreeSet};
 

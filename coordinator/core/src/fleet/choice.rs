@@ -10,6 +10,9 @@
 //! | `up` | its three probers | one of them | one of them |
 //! | and `vps` | two of them, `vps` | one of them, `vps` | the same one |
 //! | `up` is silent | `vps` | `vps` | `vps` tries |
+//!
+//! If all zones that count are silent, the other zones try the check. The silent prober keeps it
+//! until it succeeds in one of them.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;

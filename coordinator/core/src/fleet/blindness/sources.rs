@@ -1,6 +1,8 @@
 //! Finds the SLOs that are blind because their source gives no data (rule R17).
 //!
 //! They join the alert for blind checks, so a source with a hundred SLOs sends one page.
+//!
+//! A `raw` or threshold query without a value still counts as data while its series exist.
 
 use std::collections::BTreeMap;
 
