@@ -5,6 +5,8 @@
 //! during such a failure, for example a header or a stapled OCSP response. It also drops the way to
 //! the target (proxy, source address, STARTTLS, QUIC) and all references to secrets.
 //! Each kind does its part of this in `Runnable::adapt_copy`.
+//!
+//! Of several `requests`, a copy makes only those that go to the same server as the last one.
 
 use probity_proto::drill_mode;
 use probity_proto::v1::check_kind::Kind;

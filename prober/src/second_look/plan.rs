@@ -1,4 +1,8 @@
 //! Decides which tries a failed run calls for, and which its probe allows.
+//!
+//! A look repeats a bad run, and tries each address of a name that has several. It queries the DNS
+//! servers if the lookup failed or was slow, and traces the path if no packet came back. It also
+//! tries the address of the last good run if the name has lost it, but sends no secrets there.
 
 use std::net::SocketAddr;
 use std::time::Duration;

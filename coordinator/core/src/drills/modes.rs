@@ -1,5 +1,8 @@
 //! Chooses the ways to fail of a drill. Two gaps are known before any run, because a copy could not
 //! show them: it keeps no connection, and its failures make no prober sick.
+//!
+//! Without a resolver, probers with the default self-check and those of `up` count no runs. So
+//! `resolver_failure` only checks whether `ProbityBlind` would page.
 
 use std::collections::BTreeMap;
 

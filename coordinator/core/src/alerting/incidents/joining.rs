@@ -4,6 +4,9 @@
 //! A new episode joins the open incident of its probe or service, or begins one. Then incidents
 //! with the same cause or the same start merge, and keep the older number. Last, an acknowledgement
 //! passes to the new episodes that it covers.
+//!
+//! A dependency explains an outage only if that began at most a minute and one interval before the
+//! dependency went down.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,7 @@
 //! Gives each new episode its outages. An outage opens with the first alert about its subject, and
 //! later alerts about that subject join it.
+//!
+//! An outage is partial if at least a quarter of its runs are good.
 
 use probity_proto::v1::*;
 
