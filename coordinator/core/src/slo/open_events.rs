@@ -3,6 +3,8 @@
 //! A job that has started and not yet succeeded looks bad. So does a request that one target has
 //! reported before the other. The running sum of bad events then rises and falls again, whereas
 //! real failures stay. Its highest such peak in the last two hours shows how many can be open.
+//! Bad events are failures if they exceed twice that peak, or twice the events that have turned out
+//! good after as long a wait.
 
 use probity_proto::units::MINUTE_US;
 use probity_proto::v1::*;

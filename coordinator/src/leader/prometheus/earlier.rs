@@ -1,4 +1,7 @@
 //! Searches the last day for samples of a series that has appeared. It may be back after a gap.
+//!
+//! If the search exceeds the server's limits, the first value of the series is not counted. Any
+//! other failure makes the answer partial.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

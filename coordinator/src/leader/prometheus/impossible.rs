@@ -1,6 +1,11 @@
 //! Recognises data that cannot be what the queries of a ratio claim, and says what was seen.
 //!
 //! These are guesses. They can warn, but must never make an event bad.
+//!
+//! A lasting surplus of good or bad events is counted as it is, so it can hide errors. A total that
+//! moves like a gauge gives no data, and other frequent falls count as restarts. A total of all
+//! buckets of a histogram counts only `le="+Inf"`. Falls show only in queries that are counted
+//! exactly.
 
 use std::collections::BTreeSet;
 
