@@ -2,6 +2,11 @@
 //!
 //! Another test switches on deliberate bugs, one at a time. Each bug must make a seed fail, which
 //! shows that the simulation can find bugs.
+//!
+//! No deliberate bug disables the fences, with which a prober rejects outdated orders. A leader
+//! must commit the registration of a prober before it sends orders, and an old leader cannot
+//! commit. So in the simulation, an outdated order never reaches a fence. The tests of the prober
+//! session cover the fences.
 
 mod pins;
 mod search;

@@ -1,5 +1,12 @@
 //! Injects failures into the simulated cluster, such as crashes and network partitions, and repairs
 //! them later.
+//!
+//! Only one member at a time loses its disk, because acknowledged data may be on only a quorum of
+//! the disks. The last commits are never damaged, because the store would mistake such damage for a
+//! write that a power failure interrupted.
+//!
+//! Logs are small, so that snapshots and compaction happen often. The older build is the same code,
+//! limited to the command version of the last release.
 
 use crate::disk::{At, When};
 use crate::member::STEP_US;

@@ -1,5 +1,18 @@
 //! Judges rule R17 from outside. The judge reads only what the world did, and what the pager got.
 //! It uses no state, rule or constant of the product.
+//!
+//! It requires the following:
+//!
+//! - After 120 s of outage, a page is open. If a prober can test the target and a majority of the
+//!   coordinators works, the page must be about the target.
+//! - A target that works never pages, and Probity pages about itself only if it cannot monitor.
+//! - One outage causes at most three pages, and all of them resolve within 120 s after the last
+//!   failure ends. No page is open ten minutes later; the first seeds, and one in ten of the
+//!   others, run long enough to check this.
+//! - An outage that is over does not page again, unless a leader froze between confirming its
+//!   leadership and sending the page.
+//! - A pager does not get endless duplicates, and gets the resolved notification of
+//!   `ProbityNoQuorum` only after the page itself.
 
 use super::pager::{Page, Pager};
 use super::script::{Script, Trouble};

@@ -3,6 +3,18 @@
 //!
 //! This module observes the cluster from outside. It watches what the simulated hosts send and do,
 //! and it compares the states of the members.
+//!
+//! The checks of the design rules include these:
+//!
+//! - R2: an acknowledged change is committed at the log index that the acknowledgement names, a
+//!   repeated request takes effect only once, and a store opens after every crash.
+//! - R3: the states are compared at every eighth log index, and at the end.
+//! - R4: a fault never begins twice on a host, unless the host has lost its disk. Every receiver is
+//!   notified when an alert fires and when it resolves, and never gets two different messages for
+//!   the same revision of a notification.
+//! - R5: a fault ends at most 1 s after its lease or its planned end, in the simulator's time.
+//! - R10: an SLO has counted the same runs as its probe, even if targets were removed and came
+//!   back. It leaves out the missed runs of a zone in which the probe has never succeeded.
 
 mod damage;
 mod discovery;

@@ -1,5 +1,9 @@
 //! Checks R1, R2 and R9 by comparing the runs and rows of the probers with the account of the
 //! cluster.
+//!
+//! A prober never executes a planned run twice without a restart. An event in the simulation must
+//! explain each missed run, and a jump of a clock may skip only the runs in the time that it jumps
+//! over.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

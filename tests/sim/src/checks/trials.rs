@@ -2,6 +2,10 @@
 //!
 //! Some seeds end with one such trial, after the cluster has recovered. No other fault is active
 //! then, so the simulation knows which pages must arrive, and which must not.
+//!
+//! Checks without data and a silent coordinator must notify within two minutes. A maintenance
+//! window pages at its end only if the targets still fail. A job is not blamed for reports that the
+//! cluster could not receive.
 
 use probity_core::alerting::{AlertSource, HasSource};
 use probity_core::{COMMAND_VERSION, State, account, silent_members};

@@ -1,5 +1,11 @@
 //! Verifies a shift from outside: each failure is named in time, and pages end soon after the
 //! repair. An extra page fails no seed; the tests limit the ratio of pages to outages instead.
+//!
+//! A page and a chat message must name each failure within 100 s, or within up to 280 s if only an
+//! SLO monitors the target. A failure that a user has silenced or deleted is exempt. So is one
+//! whose incident a user silences within the first 75 s, and later acknowledges in Probity.
+//!
+//! All seeds together may have at most 1.1 pages per outage. A closed incident must never change.
 
 use std::collections::BTreeSet;
 

@@ -2,6 +2,11 @@
 //!
 //! Hosts are numbered zone by zone. The first has the coordinator, and its zone has the private
 //! sites. The hosts of further zones are there only while an event lets them join.
+//!
+//! Three sites are private: one has a private address, and two have names that look public. Every
+//! second site has the default placement, and the others have the one that `add` would write. A
+//! request from a remote zone takes 300 ms longer. When the probers of the first zone die or lose
+//! their link, the coordinator keeps running and stays reachable.
 
 /// The names of the zones. A fleet has the first of them, and the next two can join.
 pub(super) const ZONES: [&str; 8] =

@@ -3,6 +3,25 @@
 //!
 //! A page or a chat message belongs to the last event of its spell whose sites it names.
 //! If there is none, the random failures have caused it.
+//!
+//! - A *page* is a new deduplication key at the pager with an urgent severity, unless its
+//!   notification reports an outage as over.
+//! - An outage is *missed* if no unacknowledged page names one of its sites by the deadline. A page
+//!   that opened up to 30 min before the outage counts too. A lasting recurrence, and a failure
+//!   that moves or spreads to another zone, always need a new page.
+//! - A page resolves *early* if the outage continues and no other page is open.
+//! - A page without an outage is *needless*, except the first page about a lost link. With an SLO,
+//!   a site whose error rate really exceeds its budget may page once, after more than three failed
+//!   requests in six hours.
+//! - Pages for a rolling deploy, or for six short crashes, are neither required nor needless.
+//!
+//! The deadline is 3 min after the start of most outages; `Judge::deadline_us` has the others.
+//! `Right::of` says what each kind of event must cause. Uptime is not checked.
+//!
+//! With `--interval 1h`, the deadline is 2 min after a site's first bad run, or 5 min in a
+//! recurrence. An outage that ends before this deadline, or falls between two runs, needs no page.
+//! If the zone dies before the deadline, the time counts from the zone's return. For an
+//! intermittent outage, it counts from the moment when each prober has seen four separate failures.
 
 use std::collections::{BTreeMap, BTreeSet};
 

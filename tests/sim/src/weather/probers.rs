@@ -5,6 +5,9 @@
 //! out, because its spool would make a month take hours. Second looks repeat their runs by the real
 //! rules, but have no findings. The endless failures of a private site in other zones go with the
 //! batches, after the first minutes.
+//!
+//! To save time, good runs are reported only every 55 s while nothing fails; `--pace exact` turns
+//! that off.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -2,6 +2,9 @@
 //!
 //! The cluster goes through the stages of [`Stage`]. Each must end in time, only the last may see
 //! an election, and none may send a member much more than it needs.
+//!
+//! No member may receive more than 1.5 MB in a stage, and no check may be without data. The members
+//! get their round-trip time from the simulator, and the probers have short links.
 
 mod links;
 
