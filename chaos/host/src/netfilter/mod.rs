@@ -1,4 +1,15 @@
 //! The kernel's packet filter and its queue, and what a fault does to the packets in them.
+//!
+//! Latency applies to packets that arrive. If outgoing packets were delayed, TCP would send less,
+//! and the fault would also limit the bandwidth. No fault uses netem, because its qdisc would stay
+//! in place if the worker were killed.
+//!
+//! A fault queries connection tracking only if the host has a NAT chain when the fault begins,
+//! because a query turns tracking on.
+//!
+//! If the host has a firewall, the plan of a fault on HTTP or TLS tests the redirection with one
+//! connection for each peer. This connection never leaves the host. The rules of the test match no
+//! other socket, have a lease, and end with the process.
 
 mod dns;
 pub(crate) mod firewall;
