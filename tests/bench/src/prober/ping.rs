@@ -28,7 +28,8 @@ const PACKET_INTERVAL_US: u64 = 10_000;
 /// Pings per second in the benchmark that compares the prober's round-trip times with a packet
 /// capture.
 const COMPARED_PER_S: u64 = 10_000;
-/// The most packets that one call of fping sends.
+/// The most packets that one call of fping sends. It numbers its packets with 16 bits, and does not
+/// reuse a number for 10 s.
 const FPING_PACKETS_MAX: u64 = 60_000;
 
 /// Sends `rate` pings per second, as a prober with many targets does. The targets are spread over
