@@ -1,5 +1,15 @@
 //! The kinds of faults on a host. Each kind is one entry of [`KINDS`]: its name, its parameters and
 //! their defaults, its undo class, its help text, and how it is built from its parameters.
+//!
+//! A new kind needs these changes:
+//!
+//! - Define it here and in `fault.rs` (`Effect` for packets, otherwise `Fault`), and declare its
+//!   conflicts in `claim.rs`.
+//! - In `chaos/host`, inject it (`netfilter/rules.rs`, or a module beside `faults/held.rs`), and
+//!   detect the host's support in `faults/support.rs`.
+//! - Undo changes that outlive the worker process in `undo_rest` of `worker/records.rs`.
+//! - Add its flags to `src/cmd/chaos/fault_args.rs`, a test to `tests/host_faults/effects.rs`, and
+//!   a row to docs/how-to/faults.md.
 
 use std::collections::BTreeMap;
 
