@@ -3,6 +3,10 @@
 //! A fault ends as soon as all probes have answered. Their impacts are recorded when they are back,
 //! and only then may the next step begin. An outage that the fault does not explain ends the game
 //! day, and with it the hold on its pages.
+//!
+//! The next fault waits for half of `within` without a bad run, or for twice `within` after a
+//! partial failure. A step runs once more after a partial failure, or if the recovery takes longer
+//! than `within`.
 
 mod consequences;
 mod second_try;
