@@ -6,9 +6,10 @@
 //! command. The lines after it are the result (`=`), and the decisions that came (`+`) and went
 //! (`-`).
 //!
-//! To record a release, add a file that has only entries, and run this test with `PROBITY_RECORD=1`
-//! in a checkout of that release. A file that has decisions is never written again: if it fails,
-//! make the changed rule wait for the next command version.
+//! The entries are the commands of this crate's tests (`World::log`), and of seeded fleets. To
+//! record a release, add a file that has only entries, and run this test with `PROBITY_RECORD=1` in
+//! a checkout of that release. A file that has decisions is never written again: if it fails, make
+//! the changed rule wait for the next command version.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
