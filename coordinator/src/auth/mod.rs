@@ -22,13 +22,14 @@ use std::time::SystemTime;
 
 use access_list::{AccessList, LOOK_EVERY, bearer_grants, wall_s};
 use axum::http::HeaderMap;
-use openid::{OpenId, looks_like_jwt};
+use openid::{Identity, OpenId, Session, SessionError, looks_like_jwt, looks_like_session};
 use probity_coordinator_node::Node;
 use probity_proto::names::Name;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::{BrowserEdit, Command};
 use probity_rpc::access::{Caller, Credential, Role, Rule, Scope, rule_of};
 use probity_rpc::enrol::{ANNOTATE_PREFIX, LOGIN_PREFIX, READ_PREFIX};
+use probity_rpc::tls::TlsFiles;
 use probity_server::connections::{Connections, Owner};
 use probity_server::listen::Link;
 use probity_server::web;
@@ -72,6 +73,9 @@ const EDIT_METHODS: [&str; 10] = [
     "Operator/RemoveReceiver",
 ];
 
+/// The start of the version of the last release whose members reject sessions.
+const RELEASE_WITHOUT_SESSIONS: &str = "0.6.";
+
 /// Leaves an OpenID Connect user with at most two rights: to read data, and to add annotations such
 /// as deploy notes. Returns any other caller unchanged.
 ///
@@ -91,9 +95,9 @@ pub(crate) fn outside_pages(caller: Caller) -> Caller {
 #[derive(Debug, Clone)]
 pub(crate) struct Authorizer {
     node: Node,
-    /// Whether every caller may do everything. This is set only if the operator asked for plain
-    /// text on loopback.
-    open: bool,
+    /// `None` only if the operator asked for plain text on loopback. Every caller may then do
+    /// everything.
+    tls: Option<Arc<TlsFiles>>,
     list: watch::Receiver<Arc<AccessList>>,
     openid: Option<Arc<OpenId>>,
     warnings: AccessWarnings,
@@ -104,24 +108,24 @@ impl Authorizer {
     /// task keeps the authorizer's tokens and revocations up to date. It also closes each
     /// connection whose certificate is revoked or expired.
     ///
-    /// If `open` is true, every caller may do everything.
+    /// Without `tls`, every caller may do everything.
     pub(crate) async fn follow(
         node: Node,
-        open: bool,
+        tls: Option<TlsFiles>,
         openid: Option<OpenId>,
         connections: Arc<Connections>,
         stop: CancellationToken,
     ) -> Authorizer {
         let warnings =
-            if open { AccessWarnings::without_login() } else { AccessWarnings::default() };
+            if tls.is_none() { AccessWarnings::without_login() } else { AccessWarnings::default() };
         warnings.start(node.clone(), stop.clone());
         let list = AccessList::follow(node.clone(), connections, stop).await;
-        Authorizer { node, open, list, openid: openid.map(Arc::new), warnings }
+        Authorizer { node, tls: tls.map(Arc::new), list, openid: openid.map(Arc::new), warnings }
     }
 
     /// Records what an HTTP request means for this member's warnings.
     pub(crate) fn observe_http(&self, link: &Link, headers: &HeaderMap) {
-        if self.open && headers.contains_key("x-forwarded-for") {
+        if self.tls.is_none() && headers.contains_key("x-forwarded-for") {
             self.warnings.on_proxy();
         }
         if let Some(shown) = &link.certified
@@ -157,6 +161,49 @@ impl Authorizer {
         self.openid.as_ref().filter(|openid| openid.offers_login())
     }
 
+    /// Returns the credential that a browser stores for a user: a session, or the provider's token
+    /// if that is shorter, or if a member would reject a session.
+    pub(crate) async fn choose_credential(&self, user: Identity) -> Result<String, SessionError> {
+        let session = self.sign_session(&user).inspect_err(|error| {
+            tracing::warn!(?error, "could not sign the session of a login");
+        });
+        let Some(token) = user.token else { return session };
+        let has_old_member = self.node.query(|state, _| {
+            state.members.iter().any(|m| m.software_version.starts_with(RELEASE_WITHOUT_SESSIONS))
+        });
+        let has_old_member = has_old_member.await.unwrap_or(true);
+        match session {
+            Ok(session) if session.len() < token.len() && !has_old_member => Ok(session),
+            Ok(_) | Err(_) => Ok(token),
+        }
+    }
+
+    /// The same for a token from the login form. Only a token of the provider can be replaced.
+    pub(crate) async fn shorten_token(&self, token: &str) -> String {
+        if let Some(openid) = &self.openid
+            && let Some(user) = openid.identify(token, wall_s()).await
+            && let Ok(credential) = self.choose_credential(user).await
+        {
+            return credential;
+        }
+        token.to_owned()
+    }
+
+    fn sign_session(&self, user: &Identity) -> Result<String, SessionError> {
+        let text = Session::sign(self.tls.as_deref().ok_or(SessionError::NoKey)?, &user.claims)?;
+        // A rejected session would send the browser to the provider again and again.
+        self.verify_session(&text)?;
+        Ok(text)
+    }
+
+    fn verify_session(&self, text: &str) -> Result<Session, SessionError> {
+        let session = Session::verify(self.tls.as_deref().ok_or(SessionError::NoKey)?, text)?;
+        if let Some(why) = self.list.borrow().refuses(&session.signer, wall_s()) {
+            return Err(SessionError::Signer(why));
+        }
+        Ok(session)
+    }
+
     /// Whether a caller's roles also count for the forms that change resources.
     pub(crate) fn lets_edit(&self, caller: &Caller) -> bool {
         !matches!(caller.credential, Credential::OpenId { .. })
@@ -173,7 +220,7 @@ impl Authorizer {
         authorization: Option<&str>,
     ) -> Result<Option<Caller>, String> {
         let origin = link.origin();
-        if self.open {
+        if self.tls.is_none() {
             link.on_admitted(|| Owner::Anybody);
             return Ok(Some(Caller::local(origin)));
         }
@@ -197,8 +244,17 @@ impl Authorizer {
         let token = prefixes.into_iter().find_map(|prefix| shown.strip_prefix(prefix));
         let caller = if let Some(token) = token {
             self.list.borrow().bearer(token, now_us, origin)?
-        } else if let Some(openid) = self.openid.as_ref().filter(|_| looks_like_jwt(&shown)) {
-            let caller = Box::pin(openid.caller(&shown, wall_s(), origin)).await?;
+        } else if let Some(openid) = &self.openid
+            && (looks_like_session(&shown) || looks_like_jwt(&shown))
+        {
+            let caller = if looks_like_session(&shown) {
+                let caller = self
+                    .verify_session(&shown)
+                    .and_then(|session| openid.session_caller(&session, wall_s(), origin));
+                caller.map_err(|error| error.to_string())?
+            } else {
+                Box::pin(openid.caller(&shown, wall_s(), origin)).await?
+            };
             if openid.offers_login() { caller } else { outside_pages(caller) }
         } else {
             return Err("the credential is not a token of this cluster (`probity token create \

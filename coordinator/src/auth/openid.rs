@@ -5,13 +5,15 @@
 //! The token must be a JWT (RFC 7519) with the configured issuer and audience. It must be signed
 //! with RS256 or ES256 (RFC 7518, sections 3.3 and 3.4). The provider's key decides the algorithm,
 //! never the token alone. One claim in the token lists the user's groups, and `coordinator.yaml`
-//! maps the groups to roles.
+//! maps the groups to roles. If the token of a browser's login lacks that claim, the coordinator
+//! reads it from the provider's UserInfo endpoint, and the browser gets a session (`session.rs`).
 //!
 //! Signatures are verified with ring directly. The available JWT crates need either an RSA
 //! implementation that has an open security advisory, or a build with cmake.
 
 mod attempt;
 mod config;
+mod session;
 #[cfg(test)]
 mod tests;
 mod token;
@@ -28,10 +30,14 @@ use crate::egress::{Egress, cause, encode, read_limited};
 use crate::secrets::Secrets;
 pub(crate) use attempt::Attempt;
 pub(crate) use config::{OpenIdConfig, OpenIdFile};
+pub(crate) use session::{Session, SessionError, looks_like_session};
 #[cfg(feature = "fuzz")]
 pub(crate) use token::fuzz;
 pub(crate) use token::looks_like_jwt;
-use token::{Key, check_claims, split_token};
+use token::{
+    EMAIL_VERIFIED, Key, check_claims, find_claim, has_unverified_address, reduce_claims,
+    split_token,
+};
 
 /// Size limit for a document from the provider, in bytes.
 const DOCUMENT_BYTES_MAX: usize = 256 * 1024;
@@ -76,6 +82,29 @@ impl Keys {
         };
         (found, self.fetched_at.is_none_or(|at| at.elapsed() >= KEYS_KEPT))
     }
+}
+
+/// A user whom the provider has identified.
+#[derive(Debug)]
+pub(crate) struct Identity {
+    /// The claims that a session needs.
+    pub(crate) claims: Value,
+    /// The provider's token, if coordinators find the same caller in it.
+    pub(crate) token: Option<String>,
+}
+
+/// Why UserInfo does not yield the claim that an ID token lacks.
+#[derive(Debug, thiserror::Error)]
+enum UserInfoError {
+    #[error("UserInfo is unavailable: {0}")]
+    Unavailable(String),
+    #[error("UserInfo describes another user (sub)")]
+    OtherUser,
+    #[error(
+        "UserInfo lacks it too: add the claim at the provider, or check openid.rolesClaim and \
+         openid.login.scopes"
+    )]
+    NoClaim,
 }
 
 /// A client for an OpenID Connect identity provider. It caches the provider's public keys, and uses
@@ -130,7 +159,7 @@ impl OpenId {
         attempt: &Attempt,
         code: &str,
         secrets: &Secrets,
-    ) -> Result<String, String> {
+    ) -> Result<Identity, String> {
         let _turn =
             self.exchanges.try_acquire().map_err(|_| "too many concurrent logins: try again")?;
         let (url, client) = (self.endpoint("token_endpoint").await?, &self.config.audience);
@@ -151,18 +180,70 @@ impl OpenId {
             tracing::warn!(error, "could not exchange the code of a login for a token");
         })?;
         let token = answer["id_token"].as_str().ok_or("the provider sent no ID token")?;
-        let caller = self.caller(token, jiff::Timestamp::now().as_second(), String::new()).await?;
-        if split_token(token).is_none_or(|parts| parts.claims["nonce"] != attempt.nonce()) {
+        let now_s = jiff::Timestamp::now().as_second();
+        self.caller(token, now_s, String::new()).await?;
+        let mut claims = split_token(token).map(|parts| parts.claims).unwrap_or_default();
+        if claims["nonce"] != attempt.nonce() {
             return Err("the token belongs to another login".to_owned());
         }
-        if caller.grants.is_empty() {
+        let claim = &self.config.roles_claim;
+        let has_groups = find_claim(&claims, claim).is_some();
+        if !has_groups {
+            let added = self.add_groups(&mut claims, answer["access_token"].as_str()).await;
+            added.map_err(|why| format!("the ID token has no claim {claim:?}, and {why}"))?;
+        }
+        let Caller { name, grants, .. } =
+            check_claims(&self.config, &claims, now_s, String::new())?;
+        if has_unverified_address(&self.config, &claims) {
             return Err(format!(
-                "{} is in no group that openid.roles names (the groups come from the claim {:?} of \
-                 the ID token)",
-                caller.name, self.config.roles_claim
+                "the e-mail address of {name} is not verified, so it gets no role: verify it at \
+                 the identity provider"
             ));
         }
-        Ok(token.to_owned())
+        if grants.is_empty() {
+            return Err(format!(
+                "{name} is in no group that openid.roles names (the groups come from the claim \
+                 {claim:?})"
+            ));
+        }
+        let is_usable = has_groups && looks_like_jwt(token);
+        let token = if is_usable { Some(token.to_owned()) } else { None };
+        Ok(Identity { claims: reduce_claims(&self.config, &claims), token })
+    }
+
+    /// Copies the groups from the UserInfo endpoint (Core 1.0, section 5.3) into `claims`.
+    async fn add_groups(
+        self: &Arc<Self>,
+        claims: &mut Value,
+        access_token: Option<&str>,
+    ) -> Result<(), UserInfoError> {
+        let url = self.endpoint("userinfo_endpoint").await.map_err(UserInfoError::Unavailable)?;
+        let Some(access_token) = access_token else {
+            return Err(UserInfoError::Unavailable("the provider sent no access token".to_owned()));
+        };
+        let hidden = Redactor::default();
+        hidden.add(access_token);
+        let request = self.client.get(url.clone()).bearer_auth(access_token);
+        let info = read_json(url.as_str(), request, &hidden).await.map_err(|error| {
+            tracing::warn!(error, "could not read the UserInfo of a login");
+            UserInfoError::Unavailable(error)
+        })?;
+        if !info["sub"].is_string() || info["sub"] != claims["sub"] {
+            return Err(UserInfoError::OtherUser);
+        }
+        let claim = &self.config.roles_claim;
+        claims[claim] = find_claim(&info, claim).ok_or(UserInfoError::NoClaim)?.clone();
+        if has_unverified_address(&self.config, &info) {
+            claims[EMAIL_VERIFIED] = false.into();
+        }
+        Ok(())
+    }
+
+    /// Identifies the user of a token from the login form. `None` if the token is not valid.
+    pub(crate) async fn identify(self: &Arc<Self>, token: &str, now_s: i64) -> Option<Identity> {
+        self.caller(token, now_s, String::new()).await.ok()?;
+        let claims = reduce_claims(&self.config, &split_token(token)?.claims);
+        Some(Identity { claims, token: Some(token.to_owned()) })
     }
 
     /// Returns the URL in the field `name` of the provider's discovery document.
@@ -200,6 +281,16 @@ impl OpenId {
             return Err("the signature of the token is not valid".to_owned());
         }
         check_claims(&self.config, &parts.claims, now_s, origin)
+    }
+
+    /// Returns the caller of a session. Like a token, it fails after its expiry.
+    pub(crate) fn session_caller(
+        &self,
+        session: &Session,
+        now_s: i64,
+        origin: String,
+    ) -> Result<Caller, SessionError> {
+        check_claims(&self.config, &session.claims, now_s, origin).map_err(SessionError::Claims)
     }
 
     fn lock_keys(&self) -> MutexGuard<'_, Keys> {

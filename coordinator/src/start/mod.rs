@@ -363,9 +363,10 @@ impl Member {
         let openid = config.openid.clone().map(|openid| OpenId::new(openid, &common.egress));
         let openid = openid.transpose().map_err(StartError::Client)?;
         let connections = Connections::new(ConnectionLimits::of_coordinator(descriptors::limit()));
-        let (plain_text, watched) = (config.tls.is_none(), connections.clone());
+        let watched = connections.clone();
         let gate =
-            Authorizer::follow(node.clone(), plain_text, openid, watched, stop.clone()).await;
+            Authorizer::follow(node.clone(), config.tls.clone(), openid, watched, stop.clone())
+                .await;
         let forward = Forward::new(node.clone(), config.tls.clone());
         let operator = OperatorService {
             node: node.clone(),

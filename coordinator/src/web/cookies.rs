@@ -14,7 +14,7 @@ use probity_server::web::authorization;
 /// host itself, and only over TLS.
 const SESSION: &str = "__Host-probity-session";
 /// A token is split over several cookies of at most this size. A browser keeps only 4,096 bytes of
-/// a cookie, and the token of an identity provider can have 16 KiB.
+/// a cookie, and a token can have 16 KiB.
 const PART_BYTES_MAX: usize = 3_500;
 const PARTS_MAX: usize = 5;
 /// How long a browser keeps a session: 30 days.
@@ -71,7 +71,8 @@ mod tests {
     use super::*;
 
     fn request(cookies: &str) -> HeaderMap {
-        [(header::COOKIE, cookies.parse().expect("a header"))].into_iter().collect()
+        let line = HeaderValue::from_bytes(cookies.as_bytes()).expect("a header");
+        [(header::COOKIE, line)].into_iter().collect()
     }
 
     #[test]

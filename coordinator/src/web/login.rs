@@ -25,7 +25,7 @@ use super::cookies::{cookie, credential, session, set_cookie, store_session};
 use super::errors::error;
 use super::packed::accepts;
 use super::shared::Shared;
-use crate::auth::openid::{Attempt, describe_refusal, looks_like_jwt};
+use crate::auth::openid::{Attempt, describe_refusal, looks_like_jwt, looks_like_session};
 
 pub(super) const LOGIN: &str = "/login";
 pub(super) const LOGOUT: &str = "/logout";
@@ -102,7 +102,8 @@ pub(super) fn ask(
     }
     // Tokens of the identity provider are short-lived, so send the browser there for a new one.
     // While the person is still logged in at the provider, this needs no input.
-    let has_expired = session(request).is_some_and(|token| looks_like_jwt(&token))
+    let has_expired = session(request)
+        .is_some_and(|token| looks_like_jwt(&token) || looks_like_session(&token))
         && !request.contains_key(header::AUTHORIZATION);
     match provider_link(shared, address) {
         Some(link) if has_expired => (store_session(""), Redirect::to(&link)).into_response(),
@@ -137,7 +138,8 @@ async fn log_in(
     let token = token.trim();
     match shared.gate.caller(&link, Some(&format!("Bearer {token}"))).await {
         Ok(Some(_)) if !token.contains(';') => {
-            (store_session(token), Json(json!({}))).into_response()
+            let stored = shared.gate.shorten_token(token).await;
+            (store_session(&stored), Json(json!({}))).into_response()
         }
         Ok(_) => refuse(&request, "a token is required"),
         Err(why) => refuse(&request, &why),
@@ -204,7 +206,10 @@ async fn finish(
             let why = describe_refusal(&step.error, &step.error_description);
             Err(format!("the identity provider rejected the login: {why}"))
         }
-        Some(provider) => provider.redeem(&attempt, &step.code, &shared.secrets).await,
+        Some(provider) => match provider.redeem(&attempt, &step.code, &shared.secrets).await {
+            Ok(user) => shared.gate.choose_credential(user).await.map_err(|why| why.to_string()),
+            Err(why) => Err(why),
+        },
     };
     match token {
         Ok(token) => {

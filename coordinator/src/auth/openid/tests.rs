@@ -287,6 +287,48 @@ fn groups_can_be_in_a_nested_claim() {
 }
 
 #[test]
+fn unverified_address_gets_no_role_in_a_token_or_its_session() {
+    let mut config = config("https://a.test");
+    config.roles_claim = "email".to_owned();
+    for (verified, grants) in [
+        (json!(true), 1),
+        (json!("true"), 1),
+        (Value::Null, 1),
+        (json!(false), 0),
+        (json!("false"), 0),
+    ] {
+        let claims = json!({
+            "iss": "https://a.test", "aud": "probity", "sub": "u1", "exp": NOW,
+            "email": "sre", "email_verified": verified,
+        });
+        for claims in [reduce_claims(&config, &claims), claims] {
+            let caller = check_claims(&config, &claims, NOW, String::new()).expect("valid");
+            assert_eq!(caller.grants.len(), grants, "{claims}");
+        }
+    }
+}
+
+#[test]
+fn session_keeps_only_the_groups_that_add_a_role() {
+    let mut config = config("https://a.test");
+    config.roles_claim = "realm.roles".to_owned();
+    config.roles.insert("ops".to_owned(), config.roles["sre"].clone());
+    let claims = json!({
+        "iss": "https://a.test", "aud": ["probity"], "sub": "u1", "exp": NOW, "email": "anna",
+        "email_verified": false, "realm": {"roles": ["cleaning", "sre", "ops", "payments"]},
+    });
+
+    let reduced = reduce_claims(&config, &claims);
+
+    assert_eq!(reduced["realm.roles"], json!(["sre", "payments"]));
+    let check = |claims, now_s| {
+        check_claims(&config, claims, now_s, String::new()).map(|caller| caller.described())
+    };
+    assert_eq!(check(&reduced, NOW), check(&claims, NOW));
+    assert!(check(&reduced, NOW + 61).is_err_and(|why| why.contains("expired")));
+}
+
+#[test]
 fn only_a_client_without_a_secret_names_itself_in_the_body() {
     let attempt = Attempt::new("https://a.test/login/callback".to_owned());
     assert!(attempt.token_request(Some("probity"), "c").contains("&client_id=probity"));

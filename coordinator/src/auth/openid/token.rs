@@ -3,21 +3,25 @@
 //! ring does the cryptography. The crate jsonwebtoken has no current backend for ring, so it would
 //! need either this code or a second cryptographic library in the build.
 
+use std::collections::BTreeSet;
+
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use probity_rpc::access::{Caller, Credential, Grant};
 use ring::signature::{
     ECDSA_P256_SHA256_FIXED, RSA_PKCS1_2048_8192_SHA256, RsaPublicKeyComponents, UnparsedPublicKey,
 };
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::config::OpenIdConfig;
 
-/// Size limit for a token, in bytes. Tokens can be large, because providers list the user's groups
-/// in them.
+/// Size limit for a token or a session that a client sends, in bytes. Tokens can be large, because
+/// providers list the user's groups in them.
 pub(super) const TOKEN_BYTES_MAX: usize = 16 * 1024;
 /// How far the provider's clock and ours may differ, in seconds.
 const SKEW_S: i64 = 60;
+/// The claim that says whether the provider has verified the address in the claim `email`.
+pub(super) const EMAIL_VERIFIED: &str = "email_verified";
 
 /// A public key of the provider.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -87,9 +91,6 @@ pub(crate) fn looks_like_jwt(token: &str) -> bool {
 }
 
 pub(super) fn split_token(token: &str) -> Option<Parts<'_>> {
-    if token.len() > TOKEN_BYTES_MAX {
-        return None;
-    }
     let (message, signature) = token.rsplit_once('.')?;
     let (header, claims) = message.split_once('.')?;
     let json =
@@ -110,9 +111,10 @@ pub(super) fn split_token(token: &str) -> Option<Parts<'_>> {
 
 /// Finds a claim by its name, or by a path such as `realm_access.roles`. A name can contain dots
 /// too, as in `https://example.com/groups`, so the whole name goes first.
-fn find_claim<'a>(claims: &'a Value, path: &str) -> Option<&'a Value> {
+pub(super) fn find_claim<'a>(claims: &'a Value, path: &str) -> Option<&'a Value> {
     let below = |(dot, _)| find_claim(claims.get(&path[..dot])?, &path[dot + 1..]);
-    claims.get(path).or_else(|| path.match_indices('.').find_map(below))
+    let whole = claims.get(path).filter(|claim| !claim.is_null());
+    whole.or_else(|| path.match_indices('.').find_map(below))
 }
 
 /// The values of a claim, which is one string or a list of strings.
@@ -124,7 +126,46 @@ fn claim_values(claim: &Value) -> Vec<&str> {
     }
 }
 
-/// Checks the claims of a token whose signature is valid.
+/// Whether roles depend on an address that the provider has not verified. Some providers send the
+/// claim as a string, and some omit it.
+pub(super) fn has_unverified_address(config: &OpenIdConfig, claims: &Value) -> bool {
+    let verified = &claims[EMAIL_VERIFIED];
+    let is_true = verified.as_bool() == Some(true)
+        || verified.as_str().is_some_and(|text| text.eq_ignore_ascii_case("true"));
+    config.roles_claim == "email" && !verified.is_null() && !is_true
+}
+
+/// Returns the user's groups that add a grant, and all grants of the user.
+fn find_grants<'a>(config: &OpenIdConfig, claims: &'a Value) -> (Vec<&'a str>, BTreeSet<Grant>) {
+    let mut groups = Vec::new();
+    let mut grants = BTreeSet::new();
+    if has_unverified_address(config, claims) {
+        return (groups, grants);
+    }
+    for group in find_claim(claims, &config.roles_claim).map(claim_values).unwrap_or_default() {
+        let before = grants.len();
+        grants.extend(config.roles.get(group).into_iter().flatten().cloned());
+        if grants.len() > before {
+            groups.push(group);
+        }
+    }
+    (groups, grants)
+}
+
+/// Keeps only what [`check_claims`] needs to find the same caller in these valid claims.
+pub(super) fn reduce_claims(config: &OpenIdConfig, claims: &Value) -> Value {
+    let mut reduced = json!({"aud": config.audience});
+    reduced[&config.roles_claim] = json!(find_grants(config, claims).0);
+    // One of these can be the claim with the groups, and then keeps its original value.
+    for name in ["iss", "exp", "sub", EMAIL_VERIFIED, config.name_claim.as_str()] {
+        if let Some(value) = find_claim(claims, name) {
+            reduced[name] = value.clone();
+        }
+    }
+    reduced
+}
+
+/// Checks the claims of a token or a session whose signature is valid.
 pub(super) fn check_claims(
     config: &OpenIdConfig,
     claims: &Value,
@@ -154,19 +195,9 @@ pub(super) fn check_claims(
         .or(claims["sub"].as_str())
         .filter(|n| !n.is_empty())
         .ok_or("the token has no user name")?;
-    let mut grants: Vec<Grant> = find_claim(claims, &config.roles_claim)
-        .map(claim_values)
-        .unwrap_or_default()
-        .into_iter()
-        .filter_map(|word| config.roles.get(word))
-        .flatten()
-        .cloned()
-        .collect();
-    grants.sort();
-    grants.dedup();
     Ok(Caller {
         name: name.chars().take(253).collect(),
-        grants,
+        grants: find_grants(config, claims).1.into_iter().collect(),
         credential: Credential::OpenId { issuer: config.issuer.clone() },
         origin,
     })
