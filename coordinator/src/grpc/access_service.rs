@@ -293,6 +293,7 @@ const SERIAL_DIGITS_MIN: usize = 16;
 /// guesses: hexadecimal text is a serial number if it is long or has colons.
 fn to_revocation(asked: RevokeRequest) -> Result<Revoke, Status> {
     let RevokeRequest { what, reason, kind, .. } = asked;
+    let (what, kind) = crate::revocation_text::normalize(&what, &kind);
     let serial = serial_of(&what);
     let looks_so = what.contains(':') || what.len() >= SERIAL_DIGITS_MIN;
     match (kind.as_str(), serial) {

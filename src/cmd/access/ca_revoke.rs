@@ -7,6 +7,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use probity_api::{Audit, Object, Token, TokenUse};
+use probity_coordinator::revocation_text;
 use probity_core::invitations::WITH_PROBERS;
 use probity_core::{token_text, tokens};
 use probity_rpc::tls::format_time;
@@ -34,9 +35,9 @@ pub(crate) async fn revoke(api: &mut Api, args: CaRevokeArgs) -> Outcome {
         (_, true) => "name",
         _ => "",
     };
-    let what = pasted_id.unwrap_or(args.what);
+    let (what, kind) = revocation_text::normalize(&pasted_id.unwrap_or(args.what), kind);
     let reason = token_text::redact(&args.reason);
-    let reply = send(api, &what, kind, &reason).await?;
+    let reply = send(api, &what, &kind, &reason).await?;
     match reply.kind.as_str() {
         "token" => {
             follow_up_token(api, &what, &reason).await?;

@@ -2,6 +2,7 @@
 //! decide the type of a token, so a viewer's token can never do more than read.
 
 use probity_api::{List, Object, Token, TokenUse};
+use probity_coordinator::revocation_text;
 use probity_core::token_text;
 
 use super::{ca, ca_revoke};
@@ -57,7 +58,8 @@ fn choose_type(name: &str, roles: &[String]) -> CaTokenArgs {
 
 /// Finds a token by its id, or the only valid token of an owner.
 fn find_id(tokens: &[Object<Token>], text: &str) -> Result<String, Fail> {
-    let mut ids = Query::new(text, &[Kind::Token]).readings("").into_iter().map(|id| id.name);
+    let (plain, _) = revocation_text::normalize(text, "");
+    let mut ids = Query::new(&plain, &[Kind::Token]).readings("").into_iter().map(|id| id.name);
     if let Some(id) = ids.find(|id| tokens.iter().any(|token| token.metadata.name == *id)) {
         return Ok(id);
     }

@@ -7,6 +7,7 @@ use probity_rpc::v1::RevokeRequest;
 use probity_rpc::v1::access_client::AccessClient;
 
 use super::up::{Up, succeed};
+use crate::harness::{Client, wait_for};
 
 struct Token {
     id: String,
@@ -173,4 +174,43 @@ fn name_in_the_shape_of_a_secret_can_be_revoked() {
 
     succeed(&up.admin(), &["ca", "revoke", known]);
     succeed(&up.admin(), &["ca", "revoke", "--name", &format!("{known}-b")]);
+}
+
+#[test]
+fn token_is_revoked_in_each_printed_form() {
+    let up = Up::new();
+    let _server = up.start(&["--login"]);
+    for form in ["Token/<id>", "token/<id>", "token <id>", "<id>.[redacted]"] {
+        let tokens = ["a", "b", "c"].map(|holder| create(&up, "--read", holder));
+        let [a, b, c] = tokens.each_ref().map(|token| form.replace("<id>", &token.id));
+
+        let said = succeed(&up.admin(), &["ca", "revoke", &a]);
+        succeed(&up.admin(), &["token", "revoke", &b]);
+        revoke_as_older_client(&up, &c, "");
+
+        assert_eq!(said, format!("token {} is revoked", tokens[0].id));
+        assert_eq!(tokens.each_ref().map(|token| is_revoked(&up, token)), [true; 3], "{form}");
+    }
+}
+
+#[test]
+fn certificate_is_revoked_in_each_printed_form() {
+    let up = Up::new();
+    let _server = up.start(&["--login"]);
+    let forms = ["serial=<HEX>", "certificate <hex> by way of c2", "Certificate/<name>"];
+    for (i, form) in forms.into_iter().enumerate() {
+        let name = format!("user-{i}");
+        up.write("token", &create(&up, "--client", &format!("{name}=viewer")).text);
+        let enrol = ["ca", "enrol", "--token-file", &up.text("token"), "--dir", &up.text(&name)];
+        succeed(&up.admin(), &enrol);
+        let user = Client { tls_dir: Some(up.path(&name)), ..up.admin() };
+        succeed(&user, &["get", "probes"]);
+        let serial = TlsFiles::new(up.path(&name)).own().expect("a certificate").serial;
+        let what = form.replace("<HEX>", &serial.to_uppercase()).replace("<hex>", &serial);
+
+        let said = up.admin().run(&["ca", "revoke", &what.replace("<name>", &name)]);
+
+        assert!(said.code == 0 && said.err.is_empty(), "{form}: {said:?}");
+        wait_for(form, || user.run(&["get", "probes"]).err.contains("was revoked").then_some(()));
+    }
 }

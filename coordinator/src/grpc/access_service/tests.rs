@@ -26,6 +26,7 @@ fn revocation_kind_is_explicit_or_guessed_from_the_text() {
         ("0A1", "serial", ("a1", "serial")),
         (long, "name", (long, "name")),
         ("cafe", "", ("cafe", "")),
+        ("serial=0A1\n", "", ("a1", "serial")),
     ] {
         assert_eq!(
             read(what, kind),
