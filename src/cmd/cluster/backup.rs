@@ -3,7 +3,7 @@
 //! Only the state comes through the API. The command reads keys and secrets from the disk, so an
 //! admin's certificate alone never yields them. Without a public key, it acts as `cluster backup`.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use probity_coordinator::CoordinatorConfig;
@@ -54,15 +54,7 @@ fn find_server(
         let config = CoordinatorConfig::load(path, true).map_err(|problems| {
             Fail::misuse(format!("{problems}\nfor `up`, use --data-dir instead of --config"))
         })?;
-        let tls = config.tls.as_ref().map(|tls| &tls.dir);
-        let mut needed = tls.into_iter().chain(&config.secrets_dir).chain([&config.data_dir]);
-        if let Some(dir) = needed.find(|dir| !dir.is_dir()) {
-            return Err(Fail::no(format!(
-                "cannot find the directory {}: run this on the coordinator's host, in its working \
-                 directory",
-                dir.display()
-            )));
-        }
+        check_directories(&config)?;
         if global.server.is_empty() {
             settings.server = vec![config.advertise.clone()];
         }
@@ -85,6 +77,29 @@ fn find_server(
         )),
         Some(_) | None => Ok(Contents::default()),
     }
+}
+
+/// Fails on another host or in another working directory, where the backup would miss files. A
+/// coordinator without secrets needs no `secretsDir`.
+fn check_directories(config: &CoordinatorConfig) -> Result<(), Fail> {
+    let mut needed = Vec::from_iter(config.tls.iter().map(|tls| &tls.dir));
+    needed.push(&config.data_dir);
+    // Only another relative path can prove that this is the right working directory.
+    let is_unproven = |dir: &&PathBuf| dir.is_relative() && needed.iter().all(|d| d.is_absolute());
+    let secrets = config.secrets_dir.as_ref().filter(is_unproven);
+    if let Some(dir) = needed.into_iter().chain(secrets).find(|dir| !dir.is_dir()) {
+        return Err(Fail::no(format!(
+            "cannot find the directory {}: run this on the coordinator's host, in its working \
+             directory; if it has no secrets yet, create its secretsDir",
+            dir.display()
+        )));
+    }
+    if let Some(dir) = &config.secrets_dir
+        && dir.try_exists().is_ok_and(|exists| !exists)
+    {
+        print_err!("note: {} does not exist, so the backup has no secrets", dir.display());
+    }
+    Ok(())
 }
 
 async fn write_state(api: &mut Api, path: &Path, format: Format) -> Outcome {

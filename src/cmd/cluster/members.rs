@@ -373,7 +373,7 @@ pub(crate) fn restore_with_warning(
         let at = probity_proto::times::moment(restored.backed_up_at_us, 0);
         print_err!(
             "warning: alerts that fired after {at} get no resolve: close them at {}; at a pager, \
-             their keys begin with {}/",
+             their keys begin with {}",
             restored.receivers_to_check.join(", "),
             restored.header.cluster_id
         );

@@ -193,3 +193,55 @@ fn coordinator_is_restored_with_its_secrets_and_mail_tokens() {
     let read = shell(&host, "cd new/probity-data; cat secrets/a coordinator/mail-token-a");
     assert_eq!(read, "one\ntwo");
 }
+
+#[test]
+fn new_cluster_without_secrets_has_a_complete_backup() {
+    if skip_without("age") {
+        return;
+    }
+    let host = Up::new();
+    let address = super::clusters::host();
+    run(&host, &format!("cluster create --hosts {address} --dir c"), 0);
+    let config = format!("--config c/{}/coordinator.yaml", address.replace(':', "-"));
+    let server = command(&host, &format!("coordinator {config}"));
+    let server = Server::spawn(server, &host.path("c1.log"));
+    server.wait_for_line("coordinator started");
+    let admin = format!("--server {address} --tls-dir c/tls/admin");
+    run(&host, &format!("cluster init {admin}"), 0);
+
+    let said = run(
+        &host,
+        &format!("backup all.age {config} {admin} --encrypt-to {}", create_key(&host)),
+        0,
+    );
+
+    assert!(said.err.contains("so the backup has no secrets"), "{said:?}");
+    run(&host, RESTORE, 0);
+    assert!(host.path("new/probity-data/tls/tls.key").exists());
+}
+
+#[test]
+fn restore_prints_the_prefix_of_the_pagers_keys() {
+    let up = Up::new();
+    let pager = Recorder::start();
+    shell(&up, "mkdir vault; echo 0123456789abcdef0123456789abcdef > vault/key");
+    up.write("up.yaml", "secretsDir: vault");
+    let spec =
+        format!("pagerduty: {{routingKey: {{secretRef: key}}, url: 'http://{}/'}}", pager.address);
+    up.write(
+        "resources/pager.yaml",
+        &PAGER.replace("webhook: {url: {secretRef: pager-url}}", &spec),
+    );
+    let _server = up.start(&[]);
+    run(&up, "backup plain --data-dir data", 0);
+    let failing = probe("shop", free_ports(1)[0]).replace("tcp:", "alerts: [{downFor: 2s}], tcp:");
+    up.write("resources/shop.yaml", &failing);
+    let key =
+        wait_for("a page", || Some(pager.bodies().first()?["dedup_key"].as_str()?.to_owned()));
+
+    let said = run(&up, "restore plain --dir new", 0);
+
+    let prefix = said.err.lines().find_map(|line| line.split_once("their keys begin with "));
+    let (_, prefix) = prefix.expect("a warning");
+    assert!(!prefix.is_empty() && key.starts_with(prefix), "{prefix} and {key}");
+}
