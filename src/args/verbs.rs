@@ -71,7 +71,7 @@ pub(crate) struct DeleteArgs {
     /// Also delete an SLO's error budget history now; by default it is kept for one SLO window
     #[arg(long)]
     pub(crate) purge: bool,
-    /// Also remove the resources from the files of the `up` in this directory, without asking
+    /// Also remove the resources from the files of the `up` in this directory
     #[arg(long, conflicts_with = "file")]
     pub(crate) remove_from_file: bool,
 }
@@ -83,7 +83,7 @@ pub(crate) struct DeleteArgs {
 pub(crate) struct EditArgs {
     #[command(flatten)]
     pub(crate) name: NameArgs,
-    /// Apply the edit even if the review fails, without asking
+    /// Apply the edit without asking, even if the review fails
     #[arg(short, long)]
     pub(crate) yes: bool,
 }

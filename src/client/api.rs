@@ -146,6 +146,16 @@ impl Api {
         }
     }
 
+    /// Whether an object exists. Unlike [`Api::find`], it fails if the user may not read it.
+    pub(crate) async fn has(&mut self, path: &str) -> Result<bool, Fail> {
+        let request = ReadRequest { path: path.to_owned(), stale: self.stale };
+        match self.operator.read(async |mut c| c.read(request.clone()).await).await {
+            Ok(_) => Ok(true),
+            Err(status) if status.code() == Code::NotFound => Ok(false),
+            Err(status) => Err(self.fail(&status)),
+        }
+    }
+
     /// Watches a path: the result arrives again whenever it has changed.
     pub(crate) async fn watch(&mut self, path: &str) -> Result<Watch, Fail> {
         let request = ReadRequest { path: path.to_owned(), stale: true };

@@ -1,7 +1,7 @@
 //! The command `delete`: deletes resources, ends silences, and removes stopped probers. It resolves
-//! all names before the first change. It offers to remove a resource from the files of `up` too.
+//! all names before the first change. With `--remove-from-file`, it also changes the files of `up`.
 
-use std::io::IsTerminal;
+use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use probity_api::{Object, Prober};
@@ -11,16 +11,15 @@ use probity_proto::v1::ResourceKey;
 use probity_resources::owned_slo;
 use probity_rpc::v1::{ApplyReply, DeleteRequest, RemoveProberRequest};
 
-use super::source_files::{self, Sources};
+use super::source_files::{self, Sources, find_stored, name_of};
 use crate::args::{DeleteArgs, Format};
 use crate::client::api::{Api, request_id};
 use crate::client::kind::Kind;
 use crate::client::lookup;
 use crate::client::names::{Name, Query};
 use crate::cmd::alerts::silence;
-use crate::cmd::chaos::gameday::confirm;
 use crate::cmd::shared::apply::{keys_of_files, report};
-use crate::render::output::{print_err, print_out};
+use crate::render::output::{invoked, print_err, print_out};
 use crate::{Fail, Outcome};
 
 pub(crate) async fn run(api: &mut Api, args: DeleteArgs) -> Outcome {
@@ -47,12 +46,13 @@ pub(crate) async fn run(api: &mut Api, args: DeleteArgs) -> Outcome {
         return report(&send(api, &keys, &args).await?, Format::Table, false);
     }
     let note = match find_files(api, &keys).await {
-        Ok(Some((sources, names))) => {
-            if args.remove_from_file || ask(&format!("Also remove it from {names}?"))? {
-                return delete_with_files(api, &sources, &keys, &args).await;
-            }
-            Some(format!("it is still in {names}, so `up` may restore it: remove it there"))
+        Ok(Some((sources, _))) if args.remove_from_file => {
+            return delete_with_files(api, &sources, &keys, &args).await;
         }
+        Ok(Some((_, names))) => Some(format!(
+            "it is still in {names}, so `up` may restore it; to remove it there too, run:\n  {}",
+            removal_commands(&keys).join("\n  ")
+        )),
         Ok(None) if args.remove_from_file => {
             return Err(Fail::no(
                 "nothing was deleted: no `up` in this directory has it in a file; run this where \
@@ -65,7 +65,7 @@ pub(crate) async fn run(api: &mut Api, args: DeleteArgs) -> Outcome {
     };
     let code = report(&send(api, &keys, &args).await?, Format::Table, false)?;
     if let Some(note) = note {
-        print_err!("note: {note}");
+        format!("note: {note}").lines().for_each(|line| print_err!("{line}"));
     }
     Ok(code)
 }
@@ -81,9 +81,32 @@ async fn send(api: &mut Api, keys: &[ResourceKey], args: &DeleteArgs) -> Result<
     api.call(async |mut c| c.delete(request.clone()).await).await
 }
 
-/// A script that redirects the input or the output is not asked.
-fn ask(question: &str) -> Result<bool, Fail> {
-    Ok(std::io::stdin().is_terminal() && std::io::stdout().is_terminal() && confirm(question)?)
+/// Skips the resources that are only in the files, because an earlier `delete` has left them there.
+async fn send_for_stored(
+    api: &mut Api,
+    keys: &[ResourceKey],
+    args: &DeleteArgs,
+) -> Result<ApplyReply, Fail> {
+    let stored = find_stored(api, keys).await?;
+    if stored.is_empty() {
+        return Ok(ApplyReply::default());
+    }
+    send(api, &stored, args).await
+}
+
+/// The commands that remove the resources from their files. They have the form `KIND NAME...`,
+/// because the other forms find only stored resources.
+fn removal_commands(keys: &[ResourceKey]) -> Vec<String> {
+    let mut groups: BTreeMap<_, Vec<String>> = BTreeMap::new();
+    for Name { kind, namespace, name, .. } in keys.iter().filter_map(name_of) {
+        groups.entry((kind.singular(), namespace)).or_default().push(name);
+    }
+    let command = |((kind, namespace), names): ((&str, String), Vec<String>)| {
+        let names = names.join(" ");
+        format!("{} delete {kind} {names} -n {namespace} --remove-from-file", invoked())
+    };
+    // In this order, a route goes before its receiver, and an SLO before its probe and its policy.
+    groups.into_iter().rev().map(command).collect()
 }
 
 /// Returns the files of `up`, and the names of those that have one of the resources.
@@ -106,14 +129,20 @@ async fn delete_with_files(
     keys: &[ResourceKey],
     args: &DeleteArgs,
 ) -> Outcome {
+    let written = sources.parse().resources.into_iter();
+    let written = Vec::from_iter(written.map(|one| source_files::key_of(&one.resource)));
+    // A mistyped name must fail before the first change.
+    for name in keys.iter().filter(|key| !written.contains(key)).filter_map(name_of) {
+        api.read(&lookup::summary_path(&name)).await?;
+    }
     let all = [keys.to_vec(), own_policies(sources, keys)].concat();
     let mut staged = sources.stage_removal(&all)?;
-    let mut reply = send(api, &all, args).await?;
+    let mut reply = send_for_stored(api, &all, args).await?;
     if !reply.problems.is_empty() && all.len() > keys.len() {
         // Another SLO uses the policy, so that stays.
         staged.clear();
         staged = sources.stage_removal(keys)?;
-        reply = send(api, keys, args).await?;
+        reply = send_for_stored(api, keys, args).await?;
     }
     let code = report(&reply, Format::Table, false)?;
     for file in staged {

@@ -9,13 +9,17 @@ use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, fchown};
 use std::path::{Path, PathBuf};
 
+use probity_proto::ResourceKind;
 use probity_proto::v1::{Resource, ResourceKey};
 use probity_resources::{Parsed, owned_slo};
 use probity_rpc::v1::SourceFile;
 
 use crate::Fail;
 use crate::client::api::Api;
+use crate::client::kind::Kind;
 use crate::client::local_up::LocalFiles;
+use crate::client::lookup;
+use crate::client::names::Name;
 use crate::cmd::shared::{apply, files};
 use crate::cmd::up::newer_changes::applied_cluster;
 
@@ -27,10 +31,33 @@ pub(super) struct Sources {
     pub(super) parameters: BTreeMap<String, String>,
     /// The paths of `up -f`, without which it cannot start.
     pub(super) required: Vec<PathBuf>,
+    /// Whether a reload keeps a stored change of a resource whose document is unchanged.
+    pub(super) keeps_newer: bool,
 }
 
 pub(super) fn key_of(Resource { kind, namespace, name, .. }: &Resource) -> ResourceKey {
     ResourceKey { kind: kind.clone(), namespace: namespace.clone(), name: name.clone() }
+}
+
+/// `None` if the kind is unknown.
+pub(super) fn name_of(key: &ResourceKey) -> Option<Name> {
+    let kind = Kind::Resource(ResourceKind::from_name(&key.kind)?);
+    Some(Name::new(kind, &key.namespace, &key.name))
+}
+
+/// Returns the keys of those resources that the cluster has.
+pub(super) async fn find_stored(
+    api: &mut Api,
+    keys: &[ResourceKey],
+) -> Result<Vec<ResourceKey>, Fail> {
+    let mut stored = Vec::new();
+    for key in keys {
+        let Some(name) = name_of(key) else { continue };
+        if api.has(&lookup::summary_path(&name)).await? {
+            stored.push(key.clone());
+        }
+    }
+    Ok(stored)
 }
 
 impl Sources {
@@ -49,7 +76,13 @@ impl Sources {
             all.retain(files::is_for_probity);
         }
         let namespace = "default".to_owned();
-        Ok(Sources { files: all, namespace, parameters: up.parameters, required: up.paths })
+        Ok(Sources {
+            files: all,
+            namespace,
+            parameters: up.parameters,
+            required: up.paths,
+            keeps_newer: up.is_default,
+        })
     }
 
     pub(super) fn parse(&self) -> Parsed {

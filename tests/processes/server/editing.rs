@@ -1,10 +1,10 @@
 //! `add`, `edit` and `delete` keep the files and the store of a plain `up` in agreement.
 
-use probity_test_support::Recorder;
+use probity_test_support::{Recorder, skip_without};
 
 use super::one_command::run_beside;
 use super::up::{Up, succeed};
-use crate::harness::{Server, probity, wait_for};
+use crate::harness::{CommandOutput, Server, probity, wait_for};
 
 const FILE: &str = "monitoring/shop.yaml";
 
@@ -27,12 +27,28 @@ pub(super) fn read(up: &Up, name: &str) -> String {
     std::fs::read_to_string(up.path(name)).expect(name)
 }
 
-/// Edits with a script of sed, and returns the error output of a failure.
-fn edit(up: &Up, args: &[&str], script: &str) -> Option<String> {
+/// Edits with a script of sed.
+fn run_edit(up: &Up, args: &[&str], script: &str) -> CommandOutput {
     let mut command = probity(&["edit"]);
     command.args(args).current_dir(&up.dir).env("TMPDIR", up.dir.path());
-    let output = command.env("VISUAL", format!("sed -i.old '{script}'")).output().expect("it runs");
-    (!output.status.success()).then(|| String::from_utf8_lossy(&output.stderr).into_owned())
+    command.env("VISUAL", format!("sed -i.old '{script}'")).output().expect("it runs").into()
+}
+
+/// The same, but returns only the error output of a failure.
+fn edit(up: &Up, args: &[&str], script: &str) -> Option<String> {
+    let said = run_edit(up, args, script);
+    (said.code != 0).then_some(said.err)
+}
+
+/// Runs a command in a terminal in which the user declines each question. Returns the screen.
+fn run_in_terminal(up: &Up, line: &str) -> String {
+    let line = format!("{} {line}", probity(&[]).get_program().display());
+    let mut command = std::process::Command::new("script");
+    up.write("typed", "n\nn\n");
+    command.stdin(std::fs::File::open(up.path("typed")).expect("a file"));
+    command.args(["-qc", &line, "/dev/null"]).current_dir(&up.dir);
+    command.env("TMPDIR", up.dir.path()).env("VISUAL", "sed -i.old s/1s/3s/");
+    CommandOutput::from(command.output().expect("script runs")).out
 }
 
 fn interval(up: &Up, name: &str) -> serde_json::Value {
@@ -58,12 +74,12 @@ fn deleted_probe_runs_again_after_add() {
 }
 
 #[test]
-fn add_fails_if_up_does_not_apply_its_file() {
+fn add_fails_only_if_up_reads_its_file_and_does_not_apply_it() {
     let up = Up::new();
     let site = Recorder::start();
     let add = format!("add http://{}", site.address);
     let mut server = up.start(&[]);
-    assert!(run_line(&up, &add, 1).contains("resources -f monitoring"));
+    assert!(run_line(&up, &add, 0).contains("resources -f monitoring"));
     server.stop();
     let _server = up.start(&["-f", "monitoring"]);
     run_line(&up, &add, 0);
@@ -208,4 +224,25 @@ fn add_names_the_file_of_an_existing_credential() {
     let said = run_line(&up, &format!("{add}new"), 1);
 
     assert!(said.contains("secrets/shop-x-api-key\n"), "{said}");
+}
+
+#[test]
+fn delete_asks_nothing_and_prints_the_command_that_removes_the_file() {
+    if skip_without("script") {
+        return;
+    }
+    let up = Up::new();
+    let site = Recorder::start();
+    let _server = start_plain(&up);
+    run_line(&up, &format!("add http://{} --name shop --slo 99", site.address), 0);
+
+    let screen = run_in_terminal(&up, "delete probe shop");
+
+    assert!(screen.contains("deleted") && !screen.contains("[y/N]"), "{screen}");
+    let advice = "delete probe shop -n default --remove-from-file";
+    assert!(screen.contains(advice), "{screen}");
+    run_line(&up, "delete probe shop typo --remove-from-file", 1);
+    assert!(up.path(FILE).exists());
+    run_line(&up, advice, 0);
+    assert!(!up.path(FILE).exists());
 }

@@ -123,13 +123,9 @@ async fn hand_over(
         all.for_each(|data_dir| requests::leave(&data_dir, &names));
         return Ok(None);
     };
-    if names.is_empty() {
+    // Files that this `up` does not read can be meant for `apply`, or for another server.
+    if names.is_empty() || !up.follows(dir) {
         return Ok(None);
-    }
-    if !up.follows(dir) {
-        // The files of another --dir can be meant for another server.
-        let is_meant = dir == Path::new(USUAL_DIR);
-        return if is_meant { Err(Fail::no(next_step(dir, Some(up)))) } else { Ok(None) };
     }
     let has_secrets = added.has_credentials || !added.receivers.is_empty();
     if has_secrets && up.secrets_dir.canonicalize().ok() != secrets_dir.canonicalize().ok() {
