@@ -42,6 +42,9 @@ impl OperatorService {
         let (review, questions) = parsing.instrument(parse).await.map_err(Status::internal)??;
         drop(place);
         let reviewed = self.ask_and_decide(review, questions).await?;
+        if !reviewed.missing().is_empty() {
+            return Err(Status::not_found(unknown_keys(reviewed.missing())));
+        }
         let answer = info_span!(target: WORK, "answer");
         if reviewed.has_quick_reply() {
             return Ok(answer.in_scope(|| reviewed.reply()));
@@ -162,6 +165,9 @@ fn parse_request(
     if asked.prune && !asked.keep.is_empty() {
         return Err(Status::invalid_argument("prune would delete the resources to keep"));
     }
+    if !asked.removed.is_empty() && (asked.prune || !asked.dry_run) {
+        return Err(Status::invalid_argument("removed needs dry_run, and excludes prune"));
+    }
     let kept: BTreeSet<_> = asked.keep.iter().map(|k| [&k.kind, &k.namespace, &k.name]).collect();
     parsed.resources.retain(|one| {
         let Resource { kind, namespace, name, .. } = &one.resource;
@@ -176,6 +182,7 @@ fn parse_request(
     crate::calendar::receivers::check_time_zones(&mut parsed);
     let mut namespaces: BTreeSet<&str> =
         parsed.resources.iter().map(|p| p.resource.namespace.as_str()).collect();
+    namespaces.extend(asked.removed.iter().map(|key| key.namespace.as_str()));
     if asked.prune {
         namespaces.insert(&asked.default_namespace);
     }

@@ -217,7 +217,7 @@ impl Review {
             unusable,
             windows,
             sources: parsed.resources,
-            ..Review::new(admitted, &asked.request_id, false, puts, Vec::new())?
+            ..Review::new(admitted, &asked.request_id, false, puts, asked.removed)?
         }))
     }
 

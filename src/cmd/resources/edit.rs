@@ -1,7 +1,8 @@
 //! The command `edit`: opens a resource in an editor, then validates, reviews and applies it.
 //!
 //! If the `up` in this directory has the resource in a file, the user edits a copy of that file,
-//! and otherwise the stored document. After a failure, the copy is kept.
+//! and otherwise the stored document. After a failure, the copy is kept. The review counts a
+//! resource that the edit removes from the file as deleted, but only `up --prune` deletes it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::IsTerminal;
@@ -12,10 +13,12 @@ use probity_api::{Metadata, ResourceOrigin};
 use probity_proto::ResourceKind;
 use probity_proto::v1::{Resource, ResourceKey};
 use probity_resources::{as_written, owned_slo};
-use probity_rpc::v1::{ApplyReply, ApplyRequest, ReviewEditRequest, SaveProbeRequest, SourceFile};
+use probity_rpc::v1::{
+    AppliedChange, ApplyReply, ApplyRequest, ReviewEditRequest, SaveProbeRequest, SourceFile,
+};
 
 use super::change::review_of;
-use super::source_files::{Sources, Staged, key_of};
+use super::source_files::{Sources, Staged, find_stored, key_of, name_of};
 use crate::args::{EditArgs, Format};
 use crate::client::api::{Api, parse, request_id};
 use crate::client::kind::Kind;
@@ -24,7 +27,7 @@ use crate::client::names::Name;
 use crate::cmd::access::ca;
 use crate::cmd::chaos::gameday::confirm;
 use crate::cmd::shared::{apply, files};
-use crate::render::output::{print_err, print_error, yaml_text};
+use crate::render::output::{invoked, print_err, print_error, yaml_text};
 use crate::render::review_report;
 use crate::{Fail, Outcome};
 
@@ -141,9 +144,17 @@ impl Edit {
             print_err!("nothing was changed");
             return apply::report(&ApplyReply::default(), format, false);
         }
-        let request = self.request(&text)?;
+        let mut request = self.request(&text)?;
+        request.removed = find_stored(api, &request.removed).await?;
         let trial = self.review(api, &request, &text).await?;
         apply::accepted(&trial)?;
+        let removed = std::mem::take(&mut request.removed);
+        // Release 0.6.0 ignores the removals in a request.
+        if !args.yes && removed.iter().any(|key| action_of(&trial, key).is_none()) {
+            return Err(Fail::no(
+                "the running `up` cannot review a removal: upgrade it, or add --yes",
+            ));
+        }
         if let Some(review) = review_of(&trial) {
             review_report::lines(&review).into_iter().for_each(print_error);
             print_err!("{}  {}", review_report::verdict(&review), review.summary);
@@ -153,11 +164,51 @@ impl Edit {
                 ));
             }
         }
+        let overwritten = self.find_overwritten(api, &request, &trial).await?;
+        warn_of_overwritten(&overwritten);
+        let asks = !overwritten.is_empty() && !args.yes && std::io::stdin().is_terminal();
+        if asks && !ask("Overwrite the stored changes?") {
+            return Err(Fail::no("nothing was changed"));
+        }
         let now: Metadata = parse(&api.read(&lookup::summary_path(&self.name)).await?["metadata"])?;
         if now.updated_at != self.metadata.updated_at {
             return Err(Fail::no("the resource has changed meanwhile: repeat the command"));
         }
-        apply::report(&self.save(api, &request, &text).await?, format, false)
+        let code = apply::report(&self.save(api, &request, &text).await?, format, false)?;
+        for name in removed.iter().filter_map(name_of) {
+            print_err!(
+                "note: without `up --prune`, the removed resource stays active until you run: {} \
+                 delete {name}",
+                invoked()
+            );
+        }
+        Ok(code)
+    }
+
+    /// Finds the stored changes that the files lack, and that saving the edit would undo.
+    async fn find_overwritten(
+        &self,
+        api: &mut Api,
+        request: &ApplyRequest,
+        trial: &ApplyReply,
+    ) -> Result<Vec<AppliedChange>, Fail> {
+        if self.destination != Destination::FileAndStore {
+            return Ok(Vec::new());
+        }
+        // After any change of a file, `up -f` applies all resources again.
+        let keep = if self.sources.keeps_newer { request.keep.clone() } else { Vec::new() };
+        let files = self.sources.files.clone();
+        let before = ApplyRequest { files, keep, dry_run: true, diff: true, ..request.clone() };
+        let mut changes = apply::send(api, &before).await?.changes;
+        changes.retain(|change| {
+            let Some(key) = &change.key else { return false };
+            let is_applied = match action_of(trial, key) {
+                Some(action) => !matches!(action, "unchanged" | "deleted"),
+                None => request.keep.contains(key),
+            };
+            is_applied && changed_lines(&change.diff).next().is_some()
+        });
+        Ok(changes)
     }
 
     /// Validates all files together, and applies only the resources that the edit changes.
@@ -179,8 +230,14 @@ impl Edit {
             ));
         }
         let before = self.sources.parse().resources.into_iter().map(|one| one.resource);
-        let before = BTreeMap::from_iter(before.map(|one| (id(&one), one.document_json)));
-        let differs = |one: &&Resource| before.get(&id(one)) != Some(&one.document_json);
+        let before = BTreeMap::from_iter(before.map(|one| (id(&one), one)));
+        let remaining = BTreeSet::from_iter(after.iter().map(id));
+        let removed = before.values().filter(|one| !remaining.contains(&id(one)));
+        // The server removes the SLO of a probe together with that probe, or with its field.
+        let removed = removed.filter(|one| owned_slo::owner(one).is_none());
+        let differs = |one: &&Resource| {
+            before.get(&id(one)).is_none_or(|old| old.document_json != one.document_json)
+        };
         let changed = BTreeSet::from_iter(after.iter().filter(differs).map(owner_id));
         let unchanged = after.iter().filter(|one| !changed.contains(&owner_id(one)));
         Ok(ApplyRequest {
@@ -189,6 +246,7 @@ impl Edit {
             default_namespace: edited.namespace,
             parameters: edited.parameters,
             keep: unchanged.map(key_of).collect(),
+            removed: removed.map(key_of).collect(),
             ..ApplyRequest::default()
         })
     }
@@ -238,6 +296,29 @@ impl Edit {
             None => print_err!("note: no file was changed; if one has this resource, edit it too"),
         }
         Ok(reply)
+    }
+}
+
+fn action_of<'a>(reply: &'a ApplyReply, key: &ResourceKey) -> Option<&'a str> {
+    let change = reply.changes.iter().find(|change| change.key.as_ref() == Some(key))?;
+    Some(&change.action)
+}
+
+/// The lines that a diff adds or removes. It has none if only the window of a maintenance moves.
+fn changed_lines(diff: &str) -> impl Iterator<Item = &str> {
+    const HEADER_LINES: usize = 2;
+    diff.lines().skip(HEADER_LINES).filter(|line| line.starts_with(['+', '-']))
+}
+
+fn warn_of_overwritten(changes: &[AppliedChange]) {
+    for change in changes {
+        let ResourceKey { kind, name, .. } = change.key.clone().unwrap_or_default();
+        let kind = kind.to_ascii_lowercase();
+        print_err!(
+            "warning: this edit overwrites a change to {kind}/{name} that is not in its file \
+             (- stored, + file):"
+        );
+        changed_lines(&change.diff).for_each(|line| print_err!("  {line}"));
     }
 }
 

@@ -246,3 +246,53 @@ fn delete_asks_nothing_and_prints_the_command_that_removes_the_file() {
     run_line(&up, advice, 0);
     assert!(!up.path(FILE).exists());
 }
+
+#[test]
+fn edit_reviews_the_resources_that_it_removes() {
+    let up = Up::new();
+    let site = Recorder::start();
+    let _server = start_plain(&up);
+    run_line(&up, &format!("add http://{0} --name shop --notify http://{0}/a", site.address), 0);
+    let before = read(&up, "monitoring/notify.yaml");
+    let without_route = "/^---/,$d";
+
+    let said = edit(&up, &["receiver/notify"], without_route).expect("a failure");
+
+    assert!(said.contains("FAILED") && said.contains("no longer page"), "{said}");
+    assert_eq!(read(&up, "monitoring/notify.yaml"), before);
+    let said = edit(&up, &["route/notify"], "1,/^---/d").expect("a failure");
+    assert!(said.contains("1 problem"), "the route needs its receiver: {said}");
+    let said = run_edit(&up, &["receiver/notify", "--yes"], without_route);
+    assert!(said.code == 0 && said.err.contains("delete route/notify -n default"), "{said:?}");
+    run_line(&up, "get route notify", 0);
+}
+
+#[test]
+fn edit_warns_before_it_overwrites_a_newer_apply() {
+    if skip_without("script") {
+        return;
+    }
+    let up = Up::new();
+    std::fs::create_dir(up.path("monitoring")).expect("a directory");
+    up.write(FILE, &up.probe("shop"));
+    up.write("monitoring/cart.yaml", &up.probe("cart"));
+    let mut server = start_plain(&up);
+    let apply = |name| up.admin().apply(up.dir.path(), &up.probe(name).replace("1s", "2s"));
+    apply("shop");
+    apply("cart");
+
+    let screen = run_in_terminal(&up, "edit shop");
+
+    assert!(screen.contains("Overwrite the stored changes? [y/N]"), "{screen}");
+    assert_eq!(interval(&up, "shop"), "2s");
+    let said = run_edit(&up, &["shop"], "s/1s/3s/");
+    assert!(said.err.contains("overwrites a change to probe/shop"), "{said:?}");
+    assert!(said.err.contains("\"2s\"") && !said.err.contains("probe/cart"), "{said:?}");
+    assert_eq!(interval(&up, "shop"), "3s");
+    assert!(!run_edit(&up, &["shop"], "s/3s/4s/").err.contains("overwrites"));
+    server.stop();
+    let _server = up.start(&["-f", "monitoring"]);
+    apply("cart");
+    let said = run_edit(&up, &["shop"], "s/4s/5s/");
+    assert!(said.err.contains("overwrites a change to probe/cart"), "{said:?}");
+}
