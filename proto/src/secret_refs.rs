@@ -10,26 +10,29 @@ pub const START: &str = "$(secrets.";
 const NAME_BYTES_MAX: usize = 255;
 
 /// A header or a field holds a credential if its name contains one of these.
-const CREDENTIAL_WORDS: [&str; 11] = [
-    "auth",
-    "cookie",
-    "credential",
-    "jwt",
-    "key",
-    "pass",
-    "pwd",
-    "secret",
-    "session",
-    "signature",
-    "token",
-];
+const CREDENTIAL_WORDS: &str =
+    "auth authoris authoriz cookie credential jwt key pass pwd secret session signature token";
+/// Ordinary words that begin with one of those. A word that only ends in one could hide a
+/// credential: `commonKey` contains "monkey".
+const ORDINARY_WORDS: [&str; 6] =
+    ["author", "keyboard", "keyspace", "keyword", "passenger", "passive"];
+
+/// Whether the name of a header, a field or a parameter says that its value is a credential.
+pub fn is_credential_name(name: &str) -> bool {
+    let name = name.to_ascii_lowercase();
+    let contains = |word: &str| {
+        let is_ordinary = |rest: &str| {
+            ORDINARY_WORDS.iter().any(|longer| longer.starts_with(word) && rest.starts_with(longer))
+        };
+        name.match_indices(word).any(|(at, _)| !is_ordinary(&name[at..]))
+    };
+    // Azure calls the signature in a URL `sig`.
+    name == "sig" || CREDENTIAL_WORDS.split(' ').any(contains)
+}
 
 /// Whether a value must become a secret. It may also name an existing one.
 pub fn is_credential(name: &str, value: &str) -> bool {
-    let name = name.to_ascii_lowercase();
-    CREDENTIAL_WORDS.iter().any(|word| name.contains(word))
-        && !value.is_empty()
-        && !value.contains(START)
+    is_credential_name(name) && !value.is_empty() && !value.contains(START)
 }
 
 /// The reference to a secret.
@@ -54,4 +57,21 @@ pub fn of_check(kind: &CheckKind) -> Vec<&str> {
 /// Whether what follows this beginning of a URL is part of its path or query.
 pub fn is_past_host(start: &str) -> bool {
     start.split_once("://").map_or(start, |(_, rest)| rest).contains(['/', '?'])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn name_of_a_credential_is_found_by_substring_except_in_ordinary_words() {
+        let credentials = "X-Client-Secret apikey Authorization authorisation passcode sig \
+                           author_token keywordKey commonKey x-protection-bypass";
+        for name in credentials.split(' ') {
+            assert!(is_credential_name(name), "{name}");
+        }
+        for name in "keyword searchKeywords author authority passengers design".split(' ') {
+            assert!(!is_credential_name(name), "{name}");
+        }
+    }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use http::{HeaderName, HeaderValue};
 use probity_otel::SpanIds;
+use probity_proto::secret_refs::is_credential_name;
 use probity_proto::v1::{AddressFamily, NetOptions, Reason};
 use probity_resources::oddity::Oddity;
 use probity_rpc::redact::Redactor;
@@ -27,10 +28,6 @@ use super::work::OwnWork;
 use crate::failure::Failure;
 use crate::secrets::Purpose;
 use crate::tls::Fallback;
-
-/// Headers whose values are credentials.
-const SECRET_HEADERS: [&str; 5] =
-    ["authorization", "proxy-authorization", "cookie", "x-api-key", "x-auth-token"];
 
 /// The duration of an attempt, and its phases.
 pub(crate) type Timed = (Duration, Vec<Phase>);
@@ -149,7 +146,7 @@ impl<'c> Attempt<'c> {
     /// `Authorization` that carries credentials. A leading scheme, such as `Bearer`, stays visible.
     /// The credentials are hidden even if the user wrote them directly into the probe.
     pub(crate) fn hide_header(&self, name: &str, value: &str) {
-        if SECRET_HEADERS.iter().any(|secret| secret.eq_ignore_ascii_case(name)) {
+        if is_credential_name(name) {
             // The scheme, such as "Bearer", is not secret.
             self.hidden.add(value.split_once(' ').map_or(value, |(_, credentials)| credentials));
         }

@@ -19,5 +19,4 @@ pub mod sloth;
 
 pub use known_modules::KnownModules;
 pub use report::Imported;
-pub use secrets::is_secret_name;
 pub use slo::{data_source_url, prometheus_duration};

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use probity_core::review::{Findings, Subject};
 use probity_proto::ResourceKind as Kind;
+use probity_proto::secret_refs::is_credential_name;
 use probity_proto::text::{printable, shorten};
 use serde_json::Value;
 
@@ -16,9 +17,8 @@ const DESCRIPTIVE: &str = "apiVersion kind metadata.name metadata.namespace meta
                            metadata.annotations.probity/namespace spec.description";
 /// The fields of a probe by which an Alertmanager can route.
 const ALERT_LABELS: &str = "metadata.labels spec.alerts.name spec.alerts.severity";
-/// A review is often posted in public, so it hides the texts of fields with these words.
-const CREDENTIALS: [&str; 6] =
-    ["authorization", "cookie", "password", "token", "api-key", "apikey"];
+/// The fields below which users choose the names.
+const NAMED_BY_USERS: &str = "annotations form headers json labels metadata parameters";
 
 /// A field with its old and new value, as the review shows them.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -187,9 +187,7 @@ fn items(value: &Value) -> &[Value] {
 fn shown(kind: Kind, path: &str, value: Option<&Value>) -> String {
     let Some(value) = value else { return "(not set)".to_owned() };
     let mut text = plain(value);
-    let path = path.to_ascii_lowercase();
-    let is_literal = value.is_string() && !path.ends_with("secretref");
-    if is_literal && CREDENTIALS.iter().any(|word| path.contains(word)) {
+    if may_be_credential(path, value) {
         return "(hidden)".to_owned();
     }
     // The rest of a webhook's URL is often its credential.
@@ -200,6 +198,24 @@ fn shown(kind: Kind, path: &str, value: Option<&Value>) -> String {
         text = format!("{scheme}://{host}/...");
     }
     shorten(&printable(&text), VALUE_CHARS_MAX)
+}
+
+/// A review is often posted in public, so it hides such a value. Of Probity's own fields only the
+/// innermost counts: `auth.basic.username` is not a credential.
+fn may_be_credential(path: &str, value: &Value) -> bool {
+    let keys = Vec::from_iter(path.split('.').filter_map(|part| part.split('[').next()));
+    let has_user_names = |key: &&str| NAMED_BY_USERS.split(' ').any(|field| field == *key);
+    let mut user_names = keys.iter().copied().skip_while(|key| !has_user_names(key));
+    let last = keys.last().copied().unwrap_or_default();
+    if last == "secretRef" || is_listed(path, "spec.targets.key") {
+        return false;
+    }
+    user_names.any(is_credential_name)
+        || match value {
+            Value::String(_) => is_credential_name(last),
+            Value::Array(_) | Value::Object(_) => is_credential_name(&value.to_string()),
+            Value::Null | Value::Bool(_) | Value::Number(_) => false,
+        }
 }
 
 #[cfg(test)]
@@ -259,6 +275,22 @@ mod tests {
         };
 
         assert_eq!(listed(Kind::Probe, ["db", "dns"].map(probe)), ["spec.dependsOn db dns"]);
+    }
+
+    #[test]
+    fn value_is_hidden_under_any_name_of_a_credential() {
+        for (path, value, is_hidden) in [
+            ("spec.http.headers.X-Client-Secret", json!("a"), true),
+            ("spec.http.json.passcode", json!(1234), true),
+            ("spec.http.json.auth.id", json!("a"), true),
+            ("spec.http.json[0]", json!({"password": "a"}), true),
+            ("spec.http.form.keyword", json!("a"), false),
+            ("spec.http.headers.X-Key.secretRef", json!("a"), false),
+            ("spec.http.auth.basic.username", json!("a"), false),
+            ("spec.targets[0].key", json!("a"), false),
+        ] {
+            assert_eq!(shown(Kind::Probe, path, Some(&value)) == "(hidden)", is_hidden, "{path}");
+        }
     }
 
     #[test]

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use probity_proto::secret_refs::{self, is_credential};
+use probity_proto::secret_refs::{self, is_credential, is_credential_name};
 use serde_json::{Value, json};
 
 /// The secrets of one probe.
@@ -29,6 +29,27 @@ pub(super) fn secret_names(value: &Value) -> BTreeSet<String> {
         Value::Object(all) => all.values().flat_map(secret_names).collect(),
         Value::Null | Value::Bool(_) | Value::Number(_) => BTreeSet::new(),
     }
+}
+
+/// The paths of the values below the name of a credential that cannot become secrets. A secret is
+/// always a string, so it would change the type of a number or an object.
+pub(super) fn exposed_fields(path: &str, value: &Value) -> Vec<String> {
+    let is_exposed = match value {
+        Value::Array(items) => {
+            return items.iter().flat_map(|item| exposed_fields(path, item)).collect();
+        }
+        Value::Object(all) => {
+            let inner = |(key, item)| exposed_fields(&format!("{path}.{key}"), item);
+            return all.iter().flat_map(inner).collect();
+        }
+        Value::String(text) => {
+            let name = path.rsplit('.').next().unwrap_or_default();
+            is_credential(path, text) && !is_credential_name(name)
+        }
+        Value::Number(_) => is_credential_name(path),
+        Value::Null | Value::Bool(_) => false,
+    };
+    Vec::from_iter(is_exposed.then(|| path.to_owned()))
 }
 
 impl<'a> Credentials<'a> {
@@ -87,5 +108,22 @@ impl<'a> Credentials<'a> {
         }
         let (secret, end) = text.split_at(text.trim_end().len());
         secret_refs::reference(&self.store_for(self.target, "send", secret)) + end
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_and_objects_under_the_name_of_a_credential_are_exposed() {
+        let body = json!({
+            "auth": {"id": "a", "password": "b", "pin": {"secretRef": "c"}, "renew": true},
+            "count": 1,
+            "passcode": 1234,
+            "tokens": ["d"],
+        });
+
+        assert_eq!(exposed_fields("$", &body), ["$.auth.id", "$.passcode"]);
     }
 }

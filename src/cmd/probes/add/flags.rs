@@ -3,7 +3,7 @@
 //! Only a flag that is given becomes a field, and the parser of resources validates the result. A
 //! flag that does not apply to a target is an error.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use probity_prober::oneshot::ProbeOptions;
 use probity_proto::probe_kind::ProbeKind;
@@ -17,9 +17,10 @@ use probity_resources::proposal::Subject;
 use probity_resources::{FAMILIES, HTTP_VERSIONS, LOOK_MODES};
 use serde_json::{Map, Value, json};
 
-use super::credentials::Credentials;
+use super::credentials::{Credentials, exposed_fields};
 use crate::Fail;
 use crate::args::AddArgs;
+use crate::render::output::print_err;
 
 /// What the user has chosen for all new probes.
 pub(crate) struct Flags {
@@ -51,7 +52,19 @@ impl Flags {
         if args.new.targets.is_empty() && !flags.are_defaults() {
             return Err(Fail::misuse("the flags of a probe need a target: add its URL"));
         }
+        flags.warn_of_exposed_fields();
         Ok(flags)
+    }
+
+    fn warn_of_exposed_fields(&self) {
+        let body = serde_json::from_str(&self.options.http.json_body).unwrap_or_default();
+        for path in BTreeSet::from_iter(exposed_fields("$", &body)) {
+            print_err!(
+                "warning: --json: {path} may be a credential, and stays in the file in plain text: \
+                 to store the whole body as a secret, pass it with --data and -H 'Content-Type: \
+                 application/json'"
+            );
+        }
     }
 
     /// For any target, each flag results in a field or in an error.

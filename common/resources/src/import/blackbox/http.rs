@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use http::uri::Authority;
+use probity_proto::secret_refs::is_credential_name;
 use serde_json::{Map, Value, json};
 
 use super::Import;
 use crate::blackbox::{
     Authorization, Body, HeaderValue, Http, Proxy, ProxySource, Secret, Tls, proxy_url,
 };
-use crate::import::secrets::is_secret_name;
 
 impl Import {
     pub(super) fn http(&mut self, http: &Http) -> Value {
@@ -94,11 +94,11 @@ impl Import {
         found: &mut Value,
     ) {
         let headers: BTreeMap<&String, &String> =
-            plain.iter().filter(|(name, _)| !is_secret_name(name)).collect();
+            plain.iter().filter(|(name, _)| !is_credential_name(name)).collect();
         if !headers.is_empty() {
             found["headers"] = json!(headers);
         }
-        for name in plain.keys().filter(|name| is_secret_name(name)) {
+        for name in plain.keys().filter(|name| is_credential_name(name)) {
             self.note(format!(
                 "not converted: header {name:?}, which may be a secret (http.auth \
                 sends one by secretRef)"
@@ -107,7 +107,7 @@ impl Import {
         for (name, value) in further {
             match value {
                 HeaderValue::Plain(value)
-                    if !is_secret_name(name) && found["headers"][name].is_null() =>
+                    if !is_credential_name(name) && found["headers"][name].is_null() =>
                 {
                     found["headers"][name] = value.as_str().into()
                 }

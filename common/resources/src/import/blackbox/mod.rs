@@ -4,10 +4,10 @@ mod http;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use probity_proto::secret_refs::is_credential_name;
 use probity_proto::{ResourceKind, units};
 use serde_json::{Map, Value, json};
 
-use super::secrets::is_secret_name;
 use crate::blackbox::{
     Dns, Expect, Grpc, Ip, Module, Prober, QueryResponse, Secret, Section, Tcp, Tls, Websocket,
     grpc_address, http_url,
@@ -201,7 +201,7 @@ impl Import {
         }
         let mut metadata = Map::new();
         for (name, value) in &grpc.metadata {
-            if is_secret_name(name) {
+            if is_credential_name(name) {
                 self.note(format!("not converted: metadata {name:?}, which may be a secret"));
             } else {
                 metadata.insert(name.clone(), value.as_str().into());
