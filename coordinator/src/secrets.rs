@@ -5,10 +5,12 @@
 //! [`probity_rpc::secrets`]). If the coordinator's own configuration names a secret, resources
 //! never get that secret.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use probity_proto::secret_uses::Destinations;
 use probity_resources::{kubernetes_secret, secret_name};
+use probity_rpc::allow_file::AllowFile;
 use probity_rpc::kept_secrets::{KeptSecrets, NoValue, Reading};
 use probity_rpc::redact::note_for_log;
 use probity_rpc::secrets::{self, allowed};
@@ -61,13 +63,12 @@ impl Secrets {
     }
 
     /// Reads a secret for a resource in `namespace`. Fails if the resource may not use the secret,
-    /// or may not send it to `host`. Pass `None` as `host` if the resource names no destination,
-    /// for example when the secret itself is a webhook URL.
+    /// or may not send it to all of `to`.
     pub(crate) async fn read_for(
         &self,
         name: &str,
         namespace: &str,
-        host: Option<&str>,
+        to: &Destinations,
     ) -> Result<String, String> {
         if self.own.contains(name) {
             return Err(format!("secret {name:?} is reserved for the coordinator itself"));
@@ -79,15 +80,37 @@ impl Secrets {
             };
         }
         secret_name(name)?;
-        if let Some(dir) = &self.dir {
-            let (dir, need_allow) = (dir.clone(), self.need_allow);
-            let (file, namespace, host) =
-                (name.to_owned(), namespace.to_owned(), host.map(str::to_owned));
-            let check =
-                async move { allowed(&dir, need_allow, &file, &namespace, host.as_deref()).await };
-            self.reads.run(name, check).await.map_err(|hung| hung.to_string())??;
+        if let Some(denial) = self.check_use(name, namespace, to).await {
+            return Err(denial);
         }
         self.read(name).await
+    }
+
+    /// Returns why the file `NAME.allow` does not permit a use.
+    async fn check_use(&self, name: &str, namespace: &str, to: &Destinations) -> Option<String> {
+        let (dir, need_allow) = (self.dir.clone()?, self.need_allow);
+        let (file, namespace, to) = (name.to_owned(), namespace.to_owned(), to.clone());
+        let check = async move { allowed(&dir, need_allow, &file, &namespace, &to).await.err() };
+        self.reads.run(name, check).await.unwrap_or_else(|hung| Some(hung.to_string()))
+    }
+
+    /// Returns why a use is not permitted, if this host has the secret's file.
+    pub(crate) async fn find_denial(
+        &self,
+        name: &str,
+        namespace: &str,
+        to: &Destinations,
+    ) -> Option<String> {
+        secret_name(name).ok()?;
+        let denial = self.check_use(name, namespace, to).await?;
+        self.read(name).await.is_ok().then_some(denial)
+    }
+
+    /// Reads all valid allow files, by the names of their secrets.
+    pub(crate) async fn read_allow_files(&self) -> BTreeMap<String, AllowFile> {
+        let Some(dir) = self.dir.clone() else { return BTreeMap::new() };
+        let read = async move { secrets::read_allow_files(&dir).await };
+        self.reads.run("*.allow", read).await.unwrap_or_default()
     }
 
     /// Reads a secret for the coordinator itself.
@@ -108,7 +131,13 @@ impl Secrets {
 
 #[cfg(test)]
 mod tests {
+    use probity_proto::secret_uses::SecretUses;
+
     use super::*;
+
+    fn to(host: Option<&str>) -> Destinations {
+        SecretUses::default().destinations("", host)
+    }
 
     #[tokio::test]
     async fn resource_gets_allowed_secrets_but_never_those_of_the_coordinator() {
@@ -127,7 +156,7 @@ mod tests {
             false,
         );
         let read = async |name: &str, namespace: &str, host: Option<&str>| {
-            secrets.read_for(name, namespace, host).await
+            secrets.read_for(name, namespace, &to(host)).await
         };
         assert_eq!(read("open", "search", Some("evil.example")).await, Ok("o".to_owned()));
         assert_eq!(read("shop", "shop", Some("hooks.example.com")).await, Ok("s".to_owned()));
@@ -149,12 +178,12 @@ mod tests {
             Secrets::new(Some(dir.path().to_owned()), BTreeSet::from(["deadman".to_owned()]), true);
         assert!(
             strict
-                .read_for("open", "search", None)
+                .read_for("open", "search", &to(None))
                 .await
                 .is_err_and(|said| said.contains("no namespace may use secret"))
         );
         assert_eq!(
-            strict.read_for("shop", "shop", Some("hooks.example.com")).await,
+            strict.read_for("shop", "shop", &to(Some("hooks.example.com"))).await,
             Ok("s".to_owned())
         );
         assert_eq!(

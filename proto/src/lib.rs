@@ -35,6 +35,7 @@ mod resource_kind;
 pub mod run_steps;
 pub mod runner;
 pub mod secret_refs;
+pub mod secret_uses;
 pub mod severity;
 pub mod slots;
 pub mod text;

@@ -17,7 +17,7 @@ use crate::client::local_up::LocalUp;
 
 /// The default address of a coordinator.
 pub(crate) const SERVER: &str = "127.0.0.1:7601";
-const NAMESPACE: &str = "default";
+pub(crate) const NAMESPACE: &str = "default";
 /// The newest format of `contexts.yaml` that this build reads.
 const FORMAT: u32 = 1;
 

@@ -4,6 +4,7 @@
 //! Most reads may take long, so they first wait for a permit (see `read_slots.rs`). A read of a
 //! single object skips the wait, unless that object is a probe or a prober.
 
+use std::pin::Pin;
 use std::sync::Arc;
 
 use probity_api::{self as wire, AsOf, ErrorCode};
@@ -38,6 +39,16 @@ pub async fn slot(scope: &Scope) -> Result<Slot, ViewError> {
     })
 }
 
+/// The warnings of a host, which take time to find.
+pub type HostWarnings<'a> =
+    Pin<Box<dyn Future<Output = Result<Vec<String>, ProposeError>> + Send + 'a>>;
+
+/// What a coordinator can read outside of the state.
+pub trait Host: MetricSources {
+    /// Compares the resources that `scope` may read with this host's `.allow` files.
+    fn secret_warnings<'a>(&'a self, scope: &'a Scope) -> HostWarnings<'a>;
+}
+
 /// An answer as JSON text.
 #[derive(Debug)]
 pub struct Answer {
@@ -57,17 +68,17 @@ impl Answer {
 }
 
 /// Answers a path such as `/api/v1/probes?namespace=shop`, limited to what `scope` may see. A list
-/// ends at `whole`, unless the request asks for smaller pages. A verification reads the `sources`
-/// of SLOs.
+/// ends at `whole`, unless the request asks for smaller pages. The status and a verification
+/// also ask the `host`.
 pub(crate) async fn answer(
     node: &impl StateReader,
-    sources: Option<&dyn MetricSources>,
+    host: Option<&dyn Host>,
     path: &str,
     scope: &Scope,
     whole: PageSize,
 ) -> Result<Result<Answer, ViewError>, ProposeError> {
     let finish = |content: Content, as_of| Answer { body: content.json(), as_of };
-    read(node, sources, parse_request(path, scope, whole, Form::Json), scope, finish).await
+    read(node, host, parse_request(path, scope, whole, Form::Json), scope, finish).await
 }
 
 /// Like [`answer`], but returns the objects at `path` themselves: a small page of a list, or a page
@@ -83,7 +94,7 @@ pub(crate) async fn objects(
 
 async fn read<T: Send + 'static>(
     node: &impl StateReader,
-    sources: Option<&dyn MetricSources>,
+    host: Option<&dyn Host>,
     asked: Result<ReadRequest, ViewError>,
     scope: &Scope,
     finish: fn(Content, AsOf) -> T,
@@ -102,7 +113,10 @@ async fn read<T: Send + 'static>(
     };
     let read = match asked {
         ReadRequest::Status => {
-            let status = totals::status(node, scope, totals::survey(node, scope)).await?;
+            let mut status = totals::status(node, scope, totals::survey(node, scope)).await?;
+            if let Some(host) = host {
+                status.body.secret_warnings = host.secret_warnings(scope).await?;
+            }
             Ok((Content::Status(Box::new(status.body)), status.as_of))
         }
         ReadRequest::Probes(query) => listing::probes(node, Arc::new(query), None).await?,
@@ -118,6 +132,7 @@ async fn read<T: Send + 'static>(
             found.map(|report| (Content::Json(to_json(&report.body)), report.as_of))
         }
         ReadRequest::Report(report, namespace, name) => {
+            let sources = host.map(|host| host as &dyn MetricSources);
             slos::report(node, sources, report, namespace, name).await?
         }
         ReadRequest::Compliance(asked) => match slos::compliance::list(node, scope, asked).await? {

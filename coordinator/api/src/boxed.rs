@@ -19,7 +19,7 @@ use crate::probe_rank::Ranked;
 use crate::slos::compliance::Asked;
 use crate::uptime_report::{self, UptimeQuery};
 use crate::zones::table::{self, TableQuery};
-use crate::{Answer, Incident, Item, MetricSources, PageSize, Scope, Survey, ViewError, Wall};
+use crate::{Answer, Host, Incident, Item, PageSize, Scope, Survey, ViewError, Wall};
 
 /// A read in progress.
 pub type Read<'a, T> = Pin<Box<dyn Future<Output = Result<T, ProposeError>> + Send + 'a>>;
@@ -27,12 +27,12 @@ pub type Read<'a, T> = Pin<Box<dyn Future<Output = Result<T, ProposeError>> + Se
 /// Answers a path of the API with JSON. A list ends at `whole`.
 pub fn answer<'a>(
     node: &'a Node,
-    sources: Option<&'a dyn MetricSources>,
+    host: Option<&'a dyn Host>,
     path: &'a str,
     scope: &'a Scope,
     whole: PageSize,
 ) -> Read<'a, Result<Answer, ViewError>> {
-    Box::pin(crate::answer::answer(node, sources, path, scope, whole))
+    Box::pin(crate::answer::answer(node, host, path, scope, whole))
 }
 
 /// Reads the objects at a path of the API.

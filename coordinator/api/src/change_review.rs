@@ -9,9 +9,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use probity_api::{ChangeReview, PageLoss, ReviewRow};
-use probity_core::review::{
-    Difference, Doubt, Findings, Gap, Loss, Outlook, SecretUse, Subject, Told, Way,
-};
+use probity_core::review::{Difference, Doubt, Findings, Gap, Loss, Outlook, Subject, Told, Way};
 use probity_proto::text::shorten;
 use probity_proto::units::SECOND_US;
 use probity_proto::{ResourceKind, times, zone};
@@ -55,7 +53,6 @@ pub fn describe(
     };
     let rows: Vec<ReviewRow> = all.iter().take(ROWS_MAX).map(row).collect();
     let mut notes = histories(findings, namespace);
-    notes.extend(findings.forbidden_secrets.iter().take(SUBJECTS_MAX).map(forbidden_note));
     let unverified = fields::unverified(findings);
     notes.extend(unverified_notes(&unverified, namespace));
     if all.len() > ROWS_MAX {
@@ -206,7 +203,7 @@ fn manner(told: &Told, way: &Way) -> String {
         Some(Doubt::Chance) => "sometimes".to_owned(),
         Some(Doubt::OtherTargets) => "if enough targets fail".to_owned(),
         Some(Doubt::Secret(name)) => format!("if the unknown secret {name} exists and is allowed"),
-        Some(Doubt::SecretHost(name)) => format!("only if {name}.allow lists the host"),
+        Some(Doubt::ForbiddenSecret(name)) => format!("only if {name}.allow permits it"),
     };
     if told.awaits_prober {
         when += ", once a prober can run it again";
@@ -231,14 +228,6 @@ fn gap(gap: &Gap, way: &Way) -> String {
         Gap::NoRoute(severity) => format!("no route matches its alert (severity {severity})"),
         Gap::BrokenReceiver(name, error) => format!("{name} fails: {error}"),
     }
-}
-
-fn forbidden_note(SecretUse { secret, hosts, .. }: &SecretUse) -> String {
-    let hosts = shorten(&hosts.join(" or "), CELL_CHARS_MAX);
-    format!(
-        "The secret {secret} may not be sent to {hosts}, so the probe cannot run: add the host to \
-         {secret}.allow in the secrets directory."
-    )
 }
 
 fn histories(findings: &Findings, namespace: &str) -> Vec<String> {

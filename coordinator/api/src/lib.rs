@@ -62,7 +62,7 @@ mod waiting;
 pub mod zones;
 
 pub use alerts::receiver;
-pub use answer::{Answer, slot};
+pub use answer::{Answer, Host, HostWarnings, slot};
 pub use boxed::{
     Read, answer, compliance, histories, incident, newest_runs, objects, probe_list, status,
     survey, total, uptime, verdicts, wall, zone_table,

@@ -18,6 +18,7 @@ use super::service::{OperatorService, run_blocking};
 use crate::auth::Admitted;
 use crate::calendar::maintenance;
 use crate::leader::prometheus::review::{Findings, Questions};
+use crate::secret_uses::unusable::Candidates;
 
 /// Number of tries for a change of resources that conflicts with concurrent changes.
 const CONFLICT_TRIES: usize = 5;
@@ -39,8 +40,11 @@ impl OperatorService {
         let parse = info_span!(target: WORK, "parse", probity.files = files, probity.bytes = bytes);
         let place = self.parsing.begin(&caller, bytes)?;
         let parsing = self.parsing.run(&caller, move || parse_request(asked, &admitted));
-        let (review, questions) = parsing.instrument(parse).await.map_err(Status::internal)??;
+        let (mut review, questions, candidates) =
+            parsing.instrument(parse).await.map_err(Status::internal)??;
         drop(place);
+        let secrets = &self.notifier.endpoints.secrets;
+        review.file_warnings.extend(candidates.warnings(&self.node, secrets).await);
         let reviewed = self.ask_and_decide(review, questions).await?;
         if !reviewed.missing().is_empty() {
             return Err(Status::not_found(unknown_keys(reviewed.missing())));
@@ -155,7 +159,7 @@ impl OperatorService {
 fn parse_request(
     mut asked: ApplyRequest,
     admitted: &Admitted,
-) -> Result<(Box<Review>, Questions), Status> {
+) -> Result<(Box<Review>, Questions, Candidates), Status> {
     let files: Vec<_> = std::mem::take(&mut asked.files)
         .into_iter()
         .map(|f| probity_resources::SourceFile { name: f.name, text: f.text })
@@ -191,7 +195,10 @@ fn parse_request(
         parsed.check_prune().map_err(Status::invalid_argument)?;
     }
     let questions = Questions::of(&parsed);
-    Ok((Review::of_apply(parsed, asked, admitted)?, questions))
+    // The review of pages has its own notes about secrets.
+    let has_review = asked.dry_run && asked.review;
+    let candidates = Candidates::of(if has_review { &[] } else { &parsed.resources });
+    Ok((Review::of_apply(parsed, asked, admitted)?, questions, candidates))
 }
 
 /// Builds the error text for resources that do not exist. It stays short enough for a gRPC header.

@@ -10,6 +10,7 @@ use probity_coordinator_api::{self as api, TimeSlice, change_review};
 use probity_core::review::{Comparison, Difference, Findings, Gap, Parsers, SecretUse, Subject};
 use probity_core::{Key, State};
 use probity_proto::ResourceKind;
+use probity_proto::secret_uses::Destinations;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use probity_resources::ParsedResource;
@@ -18,10 +19,12 @@ use tonic::Status;
 use super::change_report::key_of;
 use super::service::OperatorService;
 use crate::calendar::maintenance::windows_in;
+use crate::secret_uses::unusable;
 
 const REVIEW_TIME_MAX: Duration = Duration::from_secs(60);
 /// How long the forecasts keep a thread before other callers get their turn.
 const TURN: Duration = Duration::from_millis(50);
+const SECRET_NOTES_MAX: usize = 100;
 const PARSERS: Parsers = Parsers { has_page_within, windows_in };
 
 /// What would change. Unchanged resources are left out.
@@ -43,9 +46,13 @@ impl OperatorService {
         accepted: Vec<String>,
     ) -> Result<String, Status> {
         let places: Vec<_> = puts.iter().map(key_of).zip(sources).collect();
-        let compare =
-            async { self.compare(caller, self.prepare(caller, puts, deletes).await?).await };
-        let review = match tokio::time::timeout(REVIEW_TIME_MAX, compare).await {
+        let mut notes = Vec::new();
+        let compare = async {
+            let forbidden;
+            (forbidden, notes) = self.find_forbidden(&puts).await;
+            self.compare(caller, self.prepare(caller, puts, deletes, forbidden).await?).await
+        };
+        let mut review = match tokio::time::timeout(REVIEW_TIME_MAX, compare).await {
             Ok(findings) => {
                 let findings = findings?;
                 let namespace = namespace.to_owned();
@@ -61,6 +68,7 @@ impl OperatorService {
                 ..ChangeReview::default()
             },
         };
+        review.notes.splice(..0, notes);
         serde_json::to_string(&review).map_err(|error| Status::internal(error.to_string()))
     }
 
@@ -70,6 +78,7 @@ impl OperatorService {
         caller: &str,
         puts: Vec<Resource>,
         deletes: Vec<ResourceKey>,
+        forbidden: Vec<SecretUse>,
     ) -> Result<Box<Comparison>, Status> {
         let (node, endpoints) = (&self.node, &self.notifier.endpoints);
         let mut sides = node.query(|state, _| Box::new(Comparison::new(state, PARSERS))).await?;
@@ -87,29 +96,37 @@ impl OperatorService {
             api::fold(node, |s| &s.objectives, sides, |to, _, _, o| to.see_objective(o)).await?;
         // The probers of `up` share the coordinator's secrets. Elsewhere this proves the spelling.
         for (namespace, name) in sides.new_secrets() {
-            if endpoints.secrets.read_for(&name, &namespace, None).await.is_ok() {
+            if endpoints.secrets.read_for(&name, &namespace, &Destinations::default()).await.is_ok()
+            {
                 sides.know_secret(&namespace, &name);
             }
         }
-        let (mut sides, uses) = self.in_turn(caller, sides, |sides| sides.secret_uses()).await?;
-        for one in uses {
-            if self.is_secret_forbidden(&one).await {
-                sides.forbid_secret(one);
-            }
-        }
+        forbidden.into_iter().for_each(|one| sides.forbid_secret(one));
         Ok(self.in_turn(caller, sides, |sides| sides.apply_change()).await?.0)
     }
 
-    /// Whether this coordinator has the secret, and allows none of the hosts.
-    async fn is_secret_forbidden(&self, asked: &SecretUse) -> bool {
-        let SecretUse { namespace, secret, hosts } = asked;
+    /// Returns the uses of secrets that this coordinator's files reject, and notes about them.
+    async fn find_forbidden(&self, puts: &[Resource]) -> (Vec<SecretUse>, Vec<String>) {
         let secrets = &self.notifier.endpoints.secrets;
-        for host in hosts {
-            if secrets.read_for(secret, namespace, Some(host.as_str())).await.is_ok() {
-                return false;
+        let mut forbidden = Vec::new();
+        let mut notes = Vec::new();
+        for resource in puts {
+            let Resource { kind, namespace, name, .. } = resource;
+            for found in unusable::find(&self.node, secrets, resource).await {
+                notes.push(format!("{kind} {name}: {}.", found.message));
+                for to in found.destinations {
+                    if secrets.find_denial(&found.secret, namespace, &to).await.is_some() {
+                        let secret = found.secret.clone();
+                        forbidden.push(SecretUse { namespace: namespace.clone(), secret, to });
+                    }
+                }
             }
         }
-        secrets.read_for(secret, namespace, None).await.is_ok()
+        if notes.len() > SECRET_NOTES_MAX {
+            let more = notes.drain(SECRET_NOTES_MAX..).count();
+            notes.push(format!("{more} more unusable secrets are not shown."));
+        }
+        (forbidden, notes)
     }
 
     async fn compare(&self, caller: &str, mut sides: Box<Comparison>) -> Result<Findings, Status> {

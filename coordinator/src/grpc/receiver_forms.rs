@@ -17,6 +17,7 @@ use probity_proto::names::Name;
 use probity_proto::text::{printable, shorten};
 use probity_proto::v1::{BrowserEdit, Resource, ResourceKey};
 use probity_resources::chat::Chat;
+use probity_rpc::allow_file::AllowFile;
 use probity_rpc::client::request_id;
 use probity_rpc::v1::*;
 use serde_json::json;
@@ -49,7 +50,7 @@ impl OperatorService {
         let name = self.receiver_name(&namespace, name.trim(), chat.format().name).await?;
         // With a name of the caller's choice, this could fill in a secret that others refer to.
         let secret = format!("{}-{:08x}", chat.format().name, rand::random::<u32>());
-        let allow = format!("{}namespaces: [{namespace:?}]\n", chat.allow());
+        let allow = AllowFile::text(std::slice::from_ref(&namespace), &chat.destinations());
         let path = self.own_secrets_dir().await?.map(|dir| dir.join(&secret));
         if let Some(path) = path.clone() {
             let texts = [allow.clone(), chat.secret()];
@@ -202,10 +203,11 @@ impl OperatorService {
 
 fn steps(chat: &Chat, secret: &str, allow: &str) -> Vec<String> {
     let what = if chat.secret().contains("://") { "the URL" } else { "only the key of the URL" };
-    let allow = allow.trim().replace('\n', ", ");
+    let (routes, lists): (Vec<_>, Vec<_>) = allow.lines().partition(|line| line.starts_with('#'));
     vec![
         format!("On each coordinator, create the file {secret} in secretsDir, with {what}."),
-        format!("Beside it, create {secret}.allow with this line: {{{allow}}}"),
+        format!("Beside it, create {secret}.allow with this line: {{{}}}", lists.join(", ")),
+        format!("Add this second line to it: {}", routes.concat()),
         "Then press Test.".to_owned(),
     ]
 }

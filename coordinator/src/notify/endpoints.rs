@@ -17,6 +17,7 @@ use probity_core::bounds::UNUSABLE_RECEIVERS_MAX;
 use probity_otel::work::WORK;
 use probity_proto::ResourceKind;
 use probity_proto::receiver_kind::UNCONFIRMED;
+use probity_proto::secret_uses::SecretUses;
 use probity_proto::v1::receiver_spec::Receiver;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
@@ -44,6 +45,9 @@ pub(crate) const UNUSABLE_PER_NAMESPACE: usize = 5;
 /// The pauses before each question for the outcome of a message that a receiver processes later.
 const OUTCOME_PAUSES: [Duration; 3] =
     [Duration::from_millis(200), Duration::from_millis(600), Duration::from_millis(1_200)];
+
+/// The addresses of a receiver have all its routes.
+static NO_USES: SecretUses = SecretUses(std::collections::BTreeMap::new());
 
 /// One place to which a receiver's notifications go.
 pub(crate) enum Endpoint {
@@ -90,7 +94,7 @@ impl Endpoints {
     }
 
     fn reader<'a>(&'a self, namespace: &'a str, hidden: &'a Redactor) -> Reader<'a> {
-        Reader { secrets: &self.secrets, egress: &self.egress, namespace, hidden }
+        Reader { secrets: &self.secrets, egress: &self.egress, namespace, hidden, uses: &NO_USES }
     }
 
     /// Returns the endpoints of a receiver, or why it cannot be notified from this host. The

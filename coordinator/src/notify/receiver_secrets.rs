@@ -5,6 +5,7 @@ use std::sync::Arc;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use probity_proto::secret_refs;
+use probity_proto::secret_uses::{Destinations, SecretUses};
 use probity_proto::v1::receiver_auth::Auth;
 use probity_proto::v1::*;
 use probity_rpc::redact::Redactor;
@@ -16,6 +17,7 @@ use super::receivers::{HttpAddress, Key, Url, mailbox};
 use super::signature::SigningKeys;
 use super::smtp::{MailServer, Proof};
 use crate::egress::{Egress, Proxy, TlsTexts, host_of};
+use crate::secret_uses::requests::{add_http, of_mail};
 use crate::secrets::Secrets;
 
 /// Limit for a header with its secrets. Servers refuse far smaller ones.
@@ -24,18 +26,22 @@ const HEADER_BYTES_MAX: usize = 64 << 10;
 const KEY_BYTES_MIN: usize = 15;
 
 /// Reads the secrets of one receiver, and adds them to `hidden`.
+#[derive(Clone, Copy)]
 pub(crate) struct Reader<'a> {
     pub(crate) secrets: &'a Secrets,
     pub(crate) egress: &'a Egress,
     pub(crate) namespace: &'a str,
     pub(crate) hidden: &'a Redactor,
+    /// The routes that the caller knows. The reader adds those of each address.
+    pub(crate) uses: &'a SecretUses,
 }
 
 impl Reader<'_> {
     /// Reads the secret called `name`, which the caller plans to send to `host`. The read fails if
-    /// the secret is not allowed for that host.
+    /// the secret is not allowed for that host, or for one of its routes.
     async fn secret(&self, name: &str, host: Option<&str>) -> Result<String, String> {
-        let secret = self.secrets.read_for(name, self.namespace, host).await?;
+        let to = self.uses.destinations(name, host);
+        let secret = self.secrets.read_for(name, self.namespace, &to).await?;
         self.hidden.add(&secret);
         Ok(secret)
     }
@@ -112,29 +118,40 @@ impl Reader<'_> {
     }
 
     pub(crate) async fn http(&self, address: HttpAddress<'_>) -> Result<HttpEndpoint, String> {
-        let url = match address.url {
-            Url::Open(url) => url,
+        let mut uses = self.uses.clone();
+        let url = match &address.url {
+            Url::Open(url) => url.clone(),
             Url::Secret(name) => {
-                let url = self.token(name, None).await?;
+                // Only the value shows the route, so the route is checked below.
+                uses.add([*name], &Destinations::default());
+                let url = Reader { uses: &uses, ..*self }.token(name, None).await?;
                 self.hide_keys_in(&url);
                 url
             }
         };
+        let parsed = parse_url(&url)?;
+        add_http(&mut uses, &address, &url, Vec::new());
+        let reader = Reader { uses: &uses, ..*self };
+        if let Url::Secret(name) = address.url
+            && reader.token(name, None).await? != url
+        {
+            return Err(format!("secret {name:?} has changed while it was read"));
+        }
         let host = host_of(&url);
-        let credential = self.credential(address.key, &host).await?;
+        let credential = reader.credential(address.key, &host).await?;
         let keys = match address.hmac_secret {
             "" => SigningKeys::default(),
-            name => SigningKeys::parse(&self.token(name, Some(&host)).await?)?,
+            name => SigningKeys::parse(&reader.token(name, Some(&host)).await?)?,
         };
         let mut tls = TlsTexts::default();
         if let Some(names) = address.tls {
-            tls.ca = self.optional(&names.ca_secret_ref, &host).await?;
-            let certificate = self.optional(&names.client_certificate_secret_ref, &host).await?;
-            let key = self.optional(&names.client_key_secret_ref, &host).await?;
+            tls.ca = reader.optional(&names.ca_secret_ref, &host).await?;
+            let certificate = reader.optional(&names.client_certificate_secret_ref, &host).await?;
+            let key = reader.optional(&names.client_key_secret_ref, &host).await?;
             tls.identity = format!("{certificate}\n{key}").trim().to_owned();
         }
-        self.egress.policy.check_url(&parse_url(&url)?)?;
-        let headers = self.headers(address.headers, &host).await?;
+        self.egress.policy.check_url(&parsed)?;
+        let headers = reader.headers(address.headers, &host).await?;
         Ok(HttpEndpoint {
             url,
             credential,
@@ -142,22 +159,24 @@ impl Reader<'_> {
             headers,
             keys,
             tls,
-            egress: self.egress(address.proxy).await?,
+            egress: reader.egress(address.proxy).await?,
         })
     }
 
     pub(crate) async fn mail_server(&self, r: &EmailReceiver) -> Result<MailServer, String> {
+        let uses = of_mail(r);
+        let reader = Reader { uses: &uses, ..*self };
         let (host, port) = r.server.rsplit_once(':').unwrap_or((&r.server, ""));
         let port = port.parse().map_err(|_| format!("invalid mail server {:?}", r.server))?;
         let mut login = None;
         if let Some(BasicAuth { username, password_secret_ref }) = &r.auth {
-            let password = self.optional(password_secret_ref, host).await?;
+            let password = reader.optional(password_secret_ref, host).await?;
             // This is how the password appears in the commands.
             self.hidden.add(&STANDARD.encode(&password));
             self.hidden.add(&STANDARD.encode(format!("\0{username}\0{password}")));
             login = Some((username.clone(), Proof::Password(password)));
         } else if let Some(oauth2) = &r.oauth2 {
-            let request = self.token_request(oauth2, host).await?;
+            let request = reader.token_request(oauth2, host).await?;
             login = Some((oauth2.username.clone(), Proof::Token(Box::new(request))));
         }
         let address = |text: &String| mailbox(text).map(|mailbox| mailbox.email);
@@ -165,7 +184,7 @@ impl Reader<'_> {
             host: host.to_owned(),
             port,
             tls: r.tls(),
-            ca: self.optional(&r.ca_secret_ref, host).await?,
+            ca: reader.optional(&r.ca_secret_ref, host).await?,
             login,
             from: address(&r.from)?,
             to: r.to.iter().map(address).collect::<Result<_, _>>()?,

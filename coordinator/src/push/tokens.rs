@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use probity_coordinator_api as api;
 use probity_coordinator_node::{Live, Node, ProposeError};
 use probity_core::{State, push};
+use probity_proto::secret_uses::Destinations;
 use probity_proto::v1::CheckRecord;
 use ring::hmac;
 use tokio::sync::Mutex;
@@ -118,7 +119,7 @@ impl Tokens {
             fresh_until: began,
         };
         for (_, check, namespace, secret) in wanted {
-            let token = self.secrets.read_for(&secret, &namespace, None).await;
+            let token = self.secrets.read_for(&secret, &namespace, &Destinations::default()).await;
             if let Err(problem) = token.and_then(|token| table.add(&check, &secret, &token)) {
                 table.problems.insert(check, problem);
             }

@@ -23,6 +23,7 @@ use probity_coordinator_node::{Live, Node};
 use probity_core::alerting::outbox::name_at_pager;
 use probity_core::resource_key;
 use probity_proto::ResourceKind;
+use probity_proto::secret_uses::Destinations;
 use probity_proto::v1::receiver_spec::Receiver;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::{OutboxRecord, ReceiverEvent};
@@ -82,7 +83,8 @@ impl Webhooks {
         };
         let found = self.node.query(look).await.map_err(|e| e.to_string())?;
         let Some((receiver, name)) = found else { return Ok(None) };
-        let secret = self.endpoints.secrets.read_for(&name, namespace, None).await?;
+        let secret =
+            self.endpoints.secrets.read_for(&name, namespace, &Destinations::default()).await?;
         if secret.chars().count() < SECRET_CHARS_MIN {
             return Err(format!("secret {name:?} has fewer than {SECRET_CHARS_MIN} characters"));
         }

@@ -95,6 +95,7 @@ pub(crate) async fn run_with(
     let holder = Holder::of_check(info.check);
     let mut scope = RunScope {
         check: info.check,
+        written: spec,
         holder: &holder,
         hidden: info.hidden,
         span: (ids, sampling.is_some_and(|(_, decision)| decision.is_sampled)),
@@ -166,13 +167,19 @@ fn overloaded(message: String) -> RunResult {
 pub(crate) fn attempt_for_look<'a>(
     context: &'a ProbeContext,
     spec: &'a CheckSpec,
-    check: &'a str,
+    (check, written): (&'a str, &'a CheckSpec),
     (span, deadline): (SpanIds, Instant),
 ) -> BoxFuture<'a, RunResult> {
     Box::pin(async move {
         let holder = Holder::of_check(check);
-        let scope =
-            RunScope { check, holder: &holder, hidden: None, span: (span, true), procedure: None };
+        let scope = RunScope {
+            check,
+            written,
+            holder: &holder,
+            hidden: None,
+            span: (span, true),
+            procedure: None,
+        };
         tokio::select! {
             biased;
             result = attempt_families(context, spec, scope, deadline) => result,
@@ -209,6 +216,8 @@ async fn trace_path(
 #[derive(Clone, Copy)]
 struct RunScope<'r> {
     check: &'r str,
+    /// The check without the addresses that a second look adds to its `hosts`.
+    written: &'r CheckSpec,
     holder: &'r Arc<Holder>,
     hidden: Option<&'r Redactor>,
     span: (SpanIds, bool),
@@ -269,6 +278,7 @@ async fn attempt(
     attempt.namespace = &scope.holder.namespace;
     attempt.holder = scope.holder.clone();
     attempt.secrets = &spec.secrets;
+    attempt.written = Some(scope.written);
     attempt.family = family;
     attempt.fallback = Fallback::new(scope.check);
     if let Some(hidden) = scope.hidden {

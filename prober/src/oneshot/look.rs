@@ -8,6 +8,7 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use probity_proto::check::CheckName;
 use probity_proto::probe_kind::ProbeKind;
 use probity_proto::reason::Class;
 use probity_proto::v1::check_kind::Kind;
@@ -30,26 +31,29 @@ const TIME_MAX: Duration = Duration::from_secs(9);
 const GUESS_TIMEOUT_US: u64 = 1_500_000;
 
 /// Finds out what a typed target means, and runs its check a few times. Takes 2 s, and with a slow
-/// target up to 23 s.
+/// target up to 23 s. The runs may use the secrets of `namespace`.
 pub fn look<'a>(
     context: &'a ProbeContext,
+    namespace: &'a str,
     typed: &'a Subject,
 ) -> BoxFuture<'a, (Subject, Vec<Sample>)> {
     Box::pin(async move {
-        let mut subject = choose_reading(context, typed).await;
-        let mut samples = take_samples(context, &subject).await;
+        let check = CheckName { namespace, probe: "new", target: "" }.to_string();
+        let info = &RunInfo { check: &check, ..RunInfo::default() };
+        let mut subject = choose_reading(context, info, typed).await;
+        let mut samples = take_samples(context, info, &subject).await;
         if samples.iter().any(|sample| sample.is_untrusted)
             && let Some(unverified) = subject.unverified()
         {
             subject = unverified;
-            samples = take_samples(context, &subject).await;
+            samples = take_samples(context, info, &subject).await;
         }
         (subject, samples)
     })
 }
 
 /// Returns the first reading of a target that gets a good answer in HTTP, or else the usual one.
-async fn choose_reading(context: &ProbeContext, typed: &Subject) -> Subject {
+async fn choose_reading(context: &ProbeContext, info: &RunInfo<'_>, typed: &Subject) -> Subject {
     let mut readings = typed.other_readings();
     let is_web = typed.kind() == ProbeKind::Http;
     if is_web && !readings.is_empty() {
@@ -57,7 +61,7 @@ async fn choose_reading(context: &ProbeContext, typed: &Subject) -> Subject {
     }
     for reading in readings {
         let check = CheckSpec { timeout_us: GUESS_TIMEOUT_US, ..reading.check().clone() };
-        let result = kinds::run_boxed(context, &check, &RunInfo::default()).await;
+        let result = kinds::run_boxed(context, &check, info).await;
         let status = result.trail.http_status;
         let is_meant = if is_untrusted(&result) {
             is_web || reading.unverified().is_some()
@@ -79,7 +83,11 @@ fn is_untrusted(result: &RunResult) -> bool {
     matches!(result.reason, Reason::TlsUntrusted | Reason::TlsNameMismatch | Reason::TlsExpired)
 }
 
-async fn take_samples(context: &ProbeContext, subject: &Subject) -> Vec<Sample> {
+async fn take_samples(
+    context: &ProbeContext,
+    info: &RunInfo<'_>,
+    subject: &Subject,
+) -> Vec<Sample> {
     let runs = if subject.allows_only_one_sample() { 1 } else { RUNS };
     let began = Instant::now();
     let mut samples = Vec::new();
@@ -90,8 +98,7 @@ async fn take_samples(context: &ProbeContext, subject: &Subject) -> Vec<Sample> 
         }
         let reader = Reader::of(subject, reads_body);
         let procedure = reader.as_ref().map(|reader| reader as &dyn Procedure);
-        let result =
-            kinds::run_with(context, subject.check(), &RunInfo::default(), procedure).await;
+        let result = kinds::run_with(context, subject.check(), info, procedure).await;
         if reads_body
             && matches!(result.reason, Reason::BodyTooLarge | Reason::DecompressedTooLarge)
         {

@@ -1,13 +1,14 @@
 //! One attempt of a run. Each kind of probe adds what it finds to the attempt.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use http::{HeaderName, HeaderValue};
 use probity_otel::SpanIds;
 use probity_proto::secret_refs::is_credential_name;
-use probity_proto::v1::{AddressFamily, NetOptions, Reason};
+use probity_proto::secret_uses::SecretUses;
+use probity_proto::v1::{AddressFamily, CheckSpec, NetOptions, Reason};
 use probity_resources::oddity::Oddity;
 use probity_rpc::redact::Redactor;
 use probity_session::Phase;
@@ -43,6 +44,9 @@ pub(crate) struct Attempt<'c> {
     pub(crate) holder: Arc<Holder>,
     /// The secrets that `$(secrets.NAME)` may name.
     pub(crate) secrets: &'c [String],
+    /// The check as its probe defines it. Its routes decide which secrets the attempt may read.
+    pub(crate) written: Option<&'c CheckSpec>,
+    uses: OnceLock<SecretUses>,
     /// Whether `minDays` is the default, which shrinks for a certificate with a short lifetime.
     pub(crate) has_default_days: bool,
     pub(crate) net: &'c NetOptions,
@@ -86,6 +90,8 @@ impl<'c> Attempt<'c> {
             namespace: "",
             holder: Arc::default(),
             secrets: &[],
+            written: None,
+            uses: OnceLock::new(),
             has_default_days: false,
             net,
             family: net.family(),
@@ -136,7 +142,10 @@ impl<'c> Attempt<'c> {
         name: &str,
         to: &str,
     ) -> Result<String, Failure> {
-        let secret = self.context.secrets.read_for(name, self.namespace, to, purpose).await;
+        let uses =
+            self.uses.get_or_init(|| self.written.map(SecretUses::of_check).unwrap_or_default());
+        let to = uses.destinations(name, Some(to));
+        let secret = self.context.secrets.read_for(name, self.namespace, &to, purpose).await;
         let secret = secret.map_err(|m| Failure::new(Reason::SecretMissing, m))?;
         self.hidden.add(&secret);
         Ok(secret)

@@ -108,7 +108,7 @@ async fn propose_for_untrusted(
     }
     let mut lenient = Subject::parse(subject.url()).ok()?;
     lenient.allow_any_certificate();
-    let (_, samples) = look(context, &lenient.unverified()?).await;
+    let (_, samples) = look(context, "", &lenient.unverified()?).await;
     Some(propose(subject, &samples, options))
 }
 
@@ -121,7 +121,7 @@ async fn propose_probe(
     let name = CheckName::parse(&order.check).ok_or("the order names no probe")?.probe.to_owned();
     let options =
         Options { name, slo: None, one_prober: order.one_prober, zone: order.zone.clone() };
-    let (subject, samples) = look(context, &subject).await;
+    let (subject, samples) = look(context, "", &subject).await;
     let mut proposal = propose(&subject, &samples, &options);
     if let Some(untrusted) = samples.iter().find(|sample| sample.is_untrusted) {
         let failure = shorten(untrusted.failure.as_deref().unwrap_or_default(), FAILURE_CHARS_MAX);

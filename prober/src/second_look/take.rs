@@ -79,6 +79,7 @@ pub(super) async fn take(
     let tries = Tries {
         context,
         check,
+        written: subject.spec,
         pace,
         span: parent.map_or_else(SpanIds::root, SpanIds::child),
         began: Instant::now(),

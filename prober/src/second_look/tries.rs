@@ -32,6 +32,8 @@ const SKIPPED_ADDRESS_US: u64 = 1_000_000;
 pub(super) struct Tries<'a> {
     pub(super) context: &'a ProbeContext,
     pub(super) check: &'a str,
+    /// The check of the run. A try at one of its addresses has the same route.
+    pub(super) written: &'a CheckSpec,
     pub(super) pace: Pace,
     /// The span of the look.
     pub(super) span: SpanIds,
@@ -59,7 +61,8 @@ impl Tries<'_> {
                 us => deadline.min(Instant::now() + Duration::from_micros(us)),
             };
             self.requests.fetch_add(1, Ordering::Relaxed);
-            result = kinds::attempt_for_look(self.context, spec, self.check, (span, until)).await;
+            let of_run = (self.check, self.written);
+            result = kinds::attempt_for_look(self.context, spec, of_run, (span, until)).await;
             if result.reason.class() != Class::Bad {
                 break;
             }

@@ -12,6 +12,7 @@ use std::io::ErrorKind;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use probity_proto::secret_uses::Destinations;
 use probity_rpc::kept_secrets::KeptSecrets;
 use probity_rpc::secrets::{self, ReadError, allowed};
 
@@ -92,14 +93,14 @@ impl Secrets {
         name
     }
 
-    /// Reads a secret for a probe. `namespace` is the probe's namespace, and `host` is where the
+    /// Reads a secret for a probe. `namespace` is the probe's namespace, and `to` is where the
     /// probe will send the secret. A line break at the end of the secret is removed. The error
     /// never contains the secret.
     pub(crate) async fn read_for(
         &self,
         name: &str,
         namespace: &str,
-        host: &str,
+        to: &Destinations,
         purpose: Purpose,
     ) -> Result<String, String> {
         if self.own.contains(name) {
@@ -126,7 +127,7 @@ impl Secrets {
             .dir
             .as_ref()
             .ok_or_else(|| format!("cannot find secret {name:?}: this host has no secretsDir"))?;
-        allowed(dir, self.need_allow, name, namespace, Some(host)).await?;
+        allowed(dir, self.need_allow, name, namespace, to).await?;
         let text = match purpose {
             Purpose::Token | Purpose::Text => secrets::read(dir, name).await,
             Purpose::Body => secrets::read_bytes(dir, name).await.and_then(|bytes| {
@@ -169,7 +170,7 @@ mod tests {
                 Err("secret \"empty\" is empty: put its value into the file"),
             ),
         ] {
-            let read = secrets.read_for(name, "shop", "a.test", purpose).await;
+            let read = secrets.read_for(name, "shop", &Destinations::default(), purpose).await;
             assert_eq!(read.as_deref().map_err(String::as_str), expected, "{purpose:?}");
         }
     }
@@ -183,8 +184,9 @@ mod tests {
         std::fs::write(dir.join("token"), "s3cret\n").expect("a file");
         std::os::unix::fs::symlink("../tls.key", dir.join("stolen")).expect("a link");
         let secrets = Secrets::new(Some(dir), false, BTreeMap::new());
-        let read =
-            async |name: &str| secrets.read_for(name, "shop", "evil.example", Purpose::Token).await;
+        let read = async |name: &str| {
+            secrets.read_for(name, "shop", &Destinations::default(), Purpose::Token).await
+        };
         assert_eq!(read("token").await, Ok("s3cret".to_owned()));
         let error = read("stolen").await.expect_err("a link to a private key");
         assert!(error.contains("a symbolic link to a file outside secretsDir"), "{error}");

@@ -204,7 +204,7 @@ async fn proposed_probe_fails_without_a_record_of_its_type() {
         .await;
         let typed = Subject::parse(&format!("dns://{server}/shop.example")).expect("a target");
 
-        let (_, samples) = look(&context(), &typed).await;
+        let (_, samples) = look(&context(), "", &typed).await;
 
         assert_eq!(samples[0].failure.is_none(), is_good, "{:?}", samples[0]);
     }

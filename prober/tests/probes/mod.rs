@@ -16,6 +16,7 @@ mod oddities;
 mod overload;
 mod reasons;
 mod second_look;
+mod secret_routes;
 mod secrets;
 mod short_certificates;
 mod tcp;

@@ -70,6 +70,10 @@ pub struct Status {
     /// Sentences about stored resources that differ from the files of `up`, or have left them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub differing_files: Vec<String>,
+    /// Warnings about resources that send a secret by a route that its `.allow` file does not
+    /// limit, with the lines to add. Only the files of the responding member count.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub secret_warnings: Vec<String>,
     /// A sentence about the probes that have no alert for an outage.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unnotified_probes: Option<String>,

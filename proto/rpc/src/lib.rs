@@ -3,6 +3,7 @@
 
 pub mod access;
 pub mod address;
+pub mod allow_file;
 mod attempts;
 mod certified;
 mod certified_invitation;

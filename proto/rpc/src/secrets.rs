@@ -2,19 +2,21 @@
 //! rules for the secret `NAME` are in the file `NAME.allow` in the same directory.
 //!
 //! Any user who may apply a resource can refer to any secret in that resource. Therefore the host
-//! with the secret limits its use. In the allow file, `namespaces` lists the namespaces whose
-//! resources may use the secret, and `hosts` lists where it may be sent (`*.example.com` covers all
-//! subdomains). Without an allow file every resource may use the secret, unless the host sets
-//! `secretsNeedAllow`: then none may. Secrets in the host's own configuration are not limited.
+//! with the secret limits its use (see [`crate::allow_file`]). Without an allow file every resource
+//! may use the secret, unless the host sets `secretsNeedAllow`: then none may. Secrets in the
+//! host's own configuration are not limited.
 
-use std::fs::File;
+use std::collections::BTreeMap;
+use std::fs::{DirEntry, File};
 use std::io::{self, ErrorKind, Read};
 use std::os::fd::AsRawFd;
 use std::path::Path;
 
 use probity_input::text::{self, NotText};
 use probity_proto::names::Name;
-use serde::Deserialize;
+use probity_proto::secret_uses::Destinations;
+
+use crate::allow_file::AllowFile;
 
 /// The file name extension in `NAME.allow`. That file says which namespaces may use the secret
 /// `NAME`, and where the secret may be sent. The name of a secret cannot end with it, so the file
@@ -87,70 +89,33 @@ fn read_now(dir: &Path, file: &str) -> Result<Vec<u8>, ReadError> {
     Ok(bytes)
 }
 
-#[derive(Debug, Default, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Allowed {
-    #[serde(default, deserialize_with = "present")]
-    namespaces: Option<Vec<String>>,
-    #[serde(default, deserialize_with = "present")]
-    hosts: Option<Vec<String>>,
+/// Reads all valid allow files of a directory, by the names of their secrets.
+pub async fn read_allow_files(dir: &Path) -> BTreeMap<String, AllowFile> {
+    let dir = dir.to_owned();
+    let read_all = move || {
+        let read_one = |entry: DirEntry| {
+            let file = entry.file_name().into_string().ok()?;
+            let name = file.strip_suffix(ALLOW)?.strip_suffix('.')?;
+            let text = text::decode(read_now(&dir, &file).ok()?).ok()?;
+            Some((name.to_owned(), AllowFile::parse(&text).ok()?))
+        };
+        std::fs::read_dir(&dir).into_iter().flatten().flatten().filter_map(read_one).collect()
+    };
+    tokio::task::spawn_blocking(read_all).await.unwrap_or_default()
 }
 
-/// Deserialises an allow-list, such as `namespaces:`. A YAML key without a value becomes an empty
-/// list, which allows nothing.
-///
-/// By default, serde would return `None`, which here allows everything. Commenting out the last
-/// entry of the list would then lift the restriction.
-fn present<'de, D: serde::Deserializer<'de>>(
-    deserializer: D,
-) -> Result<Option<Vec<String>>, D::Error> {
-    Option::<Vec<String>>::deserialize(deserializer).map(|all| Some(all.unwrap_or_default()))
-}
-
-impl Allowed {
-    fn check(&self, namespace: &str, host: Option<&str>) -> Result<(), &'static str> {
-        if self.namespaces.as_ref().is_some_and(|all| !all.iter().any(|n| n == namespace)) {
-            return Err("may not be used in this namespace");
-        }
-        match (&self.hosts, host) {
-            (Some(_), Some("")) => Err("is limited to some hosts, and could be sent to any"),
-            (Some(hosts), Some(host)) if !hosts.iter().any(|h| matches(h, host)) => {
-                Err("may not be sent to this host")
-            }
-            _ => Ok(()),
-        }
-    }
-}
-
-/// Whether `pattern` matches `host`. A plain pattern matches only that host. A pattern such as
-/// `*.example.com` matches the subdomains of `example.com`.
-fn matches(pattern: &str, host: &str) -> bool {
-    let plain =
-        |text: &str| text.trim_end_matches('.').trim_matches(['[', ']']).to_ascii_lowercase();
-    let (pattern, host) = (plain(pattern), plain(host));
-    match pattern.strip_prefix("*.") {
-        Some(above) => {
-            host.strip_suffix(above).is_some_and(|below| below.len() > 1 && below.ends_with('.'))
-        }
-        None => pattern == host,
-    }
-}
-
-/// Checks that a resource may use a secret. The file `NAME.allow` beside the secret can restrict
-/// the resource's `namespace`, and the `host` that receives the secret. The error is a
+/// Checks that a resource in `namespace` may send a secret to all of `to`. The error is a
 /// human-readable message.
-///
-/// `host` is `None` if the secret is itself the destination, such as a webhook URL.
 pub async fn allowed(
     dir: &Path,
     need_allow: bool,
     name: &str,
     namespace: &str,
-    host: Option<&str>,
+    to: &Destinations,
 ) -> Result<(), String> {
     let allowed = match read(dir, &format!("{name}.{ALLOW}")).await {
-        Ok(text) => crate::yaml::parse::<Allowed>(&text)
-            .map_err(|_| format!("secret {name:?}: {name}.{ALLOW} on this host is invalid"))?,
+        Ok(text) => AllowFile::parse(&text)
+            .map_err(|e| format!("secret {name:?}: {name}.{ALLOW} on this host is invalid: {e}"))?,
         Err(ReadError::Io(ErrorKind::NotFound)) if need_allow => {
             let hint =
                 format!("put {name}.{ALLOW} beside it, such as {{namespaces: [{namespace}]}}");
@@ -166,21 +131,21 @@ pub async fn allowed(
                  and -: put {name}.{ALLOW} beside it, such as {{namespaces: [{namespace}]}}"
             ));
         }
-        Err(ReadError::Io(ErrorKind::NotFound)) => Allowed::default(),
+        Err(ReadError::Io(ErrorKind::NotFound)) => AllowFile::default(),
         Err(e) => {
             return Err(format!(
                 "secret {name:?}: {name}.{ALLOW} on this host cannot be read: {e}"
             ));
         }
     };
-    allowed
-        .check(namespace, host)
-        .map_err(|why| format!("secret {name:?} {why} (see {name}.{ALLOW} on its host)"))
+    allowed.check(name, namespace, to).map_err(|denied| denied.to_string())
 }
 
 #[cfg(test)]
 mod tests {
     use std::os::unix::fs::symlink;
+
+    use probity_proto::secret_uses::SecretUses;
 
     use super::*;
 
@@ -234,8 +199,9 @@ mod tests {
         write("nobody.allow", "namespaces: []\n");
         write("emptied.allow", "namespaces:\n#  - shop\nhosts:\n");
         write("broken.allow", "namespace: shop\n");
+        let to = |host: Option<&str>| SecretUses::default().destinations("", host);
         let read = async |name: &str, namespace: &str, host: Option<&str>| {
-            allowed(dir.path(), false, name, namespace, host).await
+            allowed(dir.path(), false, name, namespace, &to(host)).await
         };
         assert_eq!(read("open", "search", Some("evil.example")).await, Ok(()));
         for host in [
@@ -264,14 +230,15 @@ mod tests {
                 "{name} {host:?}"
             );
         }
-        let refused =
-            allowed(dir.path(), true, "open", "search", None).await.expect_err("no allow file");
+        let refused = allowed(dir.path(), true, "open", "search", &to(None))
+            .await
+            .expect_err("no allow file");
         assert!(
             refused.contains("put open.allow beside it, such as {namespaces: [search]}"),
             "{refused}"
         );
         assert_eq!(
-            allowed(dir.path(), true, "shop", "shop", Some("hooks.example.com")).await,
+            allowed(dir.path(), true, "shop", "shop", &to(Some("hooks.example.com"))).await,
             Ok(())
         );
     }

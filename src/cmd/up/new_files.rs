@@ -27,6 +27,7 @@ pub(super) async fn add(args: &mut UpArgs, config: &UpConfig) -> Result<Added, F
     }
     let surroundings = Surroundings {
         secrets_dir: config.coordinator.secrets_dir.as_deref().unwrap_or(&config.data_dir),
+        namespaces: vec!["default".to_owned()],
         other_files: &args.file,
         parameters: parameters::read(&args.set)?,
         address_policy: config.coordinator.address_policy,

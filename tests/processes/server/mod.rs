@@ -18,5 +18,6 @@ mod panics;
 mod proxies;
 mod revocation;
 mod second_try;
+mod secret_routes;
 mod status;
 mod up;

@@ -5,6 +5,7 @@
 mod answers;
 mod formats;
 
+use probity_proto::secret_uses::{Destinations, Route};
 use regex::Regex;
 use url::Url;
 
@@ -156,9 +157,11 @@ spec:
         format!("{}\n", self.url)
     }
 
-    /// The `.allow` file of the secret. It keeps a probe from sending the secret to another host.
-    pub fn allow(&self) -> String {
-        format!("hosts: [{:?}]\n", self.url.host_str().unwrap_or_default())
+    /// Where the secret goes, for its `.allow` file.
+    pub fn destinations(&self) -> Destinations {
+        let route = Route::to_url(&self.url.origin().ascii_serialization(), None);
+        let host = self.url.host_str().unwrap_or_default().to_owned();
+        Destinations { hosts: [host].into(), routes: [route.into()].into() }
     }
 }
 

@@ -74,6 +74,7 @@ pub struct Comparison {
     probes: Names,
     /// The secrets of changed probes that no stored probe uses.
     new_secrets: Names,
+    forbidden_secrets: BTreeSet<SecretUse>,
     tokens: Tokens,
     answers: Answers,
     foresight: Foresight,
@@ -102,6 +103,7 @@ impl Comparison {
             rerouted: BTreeSet::new(),
             probes: Names::new(),
             new_secrets: Names::new(),
+            forbidden_secrets: BTreeSet::new(),
             tokens: Tokens::default(),
             answers: Answers::of(real),
             foresight: Foresight::default(),
@@ -189,15 +191,9 @@ impl Comparison {
         self.new_secrets.remove(&(namespace.to_owned(), name.to_owned()));
     }
 
-    /// Where the changed probes send their secrets.
-    pub fn secret_uses(&self) -> BTreeSet<SecretUse> {
-        let changed = self.change.values().filter_map(|(_, new)| new.as_ref());
-        changed.flat_map(|new| uses_of_probe(&self.after.state, new)).collect()
-    }
-
-    /// Notes that the `.allow` file of a secret forbids all hosts of a check.
+    /// Notes that the `.allow` file of a secret rejects a check.
     pub fn forbid_secret(&mut self, forbidden: SecretUse) {
-        self.findings.forbidden_secrets.insert(forbidden);
+        self.forbidden_secrets.insert(forbidden);
     }
 
     /// Notes that the new version of a receiver cannot be notified.
@@ -343,11 +339,11 @@ impl Comparison {
         let doubt = unknown.map(|(_, name)| Doubt::Secret(name));
         let earlier = stored.map(|old| uses_of_probe(&self.before.state, &old.resource));
         let earlier = BTreeSet::from_iter(earlier.unwrap_or_default());
-        let forbidden = &self.findings.forbidden_secrets;
+        let forbidden = &self.forbidden_secrets;
         let doubt_of = |check: &CheckSpec| {
-            let mut uses = uses_of_check(&new.namespace, &secrets, check).into_iter();
+            let mut uses = uses_of_check(&new.namespace, check).into_iter();
             let found = uses.find(|one| forbidden.contains(one) && !earlier.contains(one));
-            found.map(|one| Doubt::SecretHost(one.secret)).or_else(|| doubt.clone())
+            found.map(|one| Doubt::ForbiddenSecret(one.secret)).or_else(|| doubt.clone())
         };
         judge(&mut self.after, &mut self.foresight, self.parsers, new, stored, doubt_of)
     }

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use probity_proto::ResourceKind;
 
 use super::outlook::{Deadline, Gap, Loss, Outlook, Way};
-use super::secrets::SecretUse;
 use super::side::Outlooks;
 
 /// A resource, or one target of a probe.
@@ -70,8 +69,6 @@ pub struct Findings {
     pub differences: BTreeMap<Difference, BTreeSet<Subject>>,
     /// The jobs that would newly share a token, by its secret. Only the oldest can report.
     pub shared_tokens: BTreeMap<String, BTreeSet<Subject>>,
-    /// The secrets of changed probes whose `.allow` files forbid the hosts.
-    pub forbidden_secrets: BTreeSet<SecretUse>,
     /// The document of each changed resource, before and after. A missing one is empty.
     pub documents: BTreeMap<Subject, [String; 2]>,
     /// The probes that send another request to a target, or discover their targets in another way.

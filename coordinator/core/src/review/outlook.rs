@@ -101,8 +101,8 @@ pub enum Doubt {
     Hours,
     /// No prober is known to have this secret.
     Secret(String),
-    /// The `.allow` file of this secret forbids the host of the check.
-    SecretHost(String),
+    /// The `.allow` file of this secret rejects the check.
+    ForbiddenSecret(String),
 }
 
 /// The best message that one receiver gets.

@@ -1,12 +1,11 @@
-//! Lists the secrets of a probe, and the hosts that can receive them.
+//! Lists the secrets of a probe, and where it sends them.
 //!
 //! The caller of a review compares these with the `.allow` files that it can read.
 
-use std::collections::BTreeSet;
-
+use probity_proto::lower;
+use probity_proto::secret_uses::{Destinations, SecretUses};
 use probity_proto::v1::resource::Spec;
-use probity_proto::v1::{CheckKind, CheckSpec, Resource};
-use probity_proto::{endpoint, lower};
+use probity_proto::v1::{CheckSpec, Resource};
 
 use crate::checks::older_documents;
 use crate::state::State;
@@ -18,8 +17,8 @@ pub struct SecretUse {
     pub namespace: String,
     /// The name of the secret.
     pub secret: String,
-    /// All hosts that the check names. At least one of them receives the secret.
-    pub hosts: Vec<String>,
+    /// Where the check sends it.
+    pub to: Destinations,
 }
 
 /// The secrets that a probe needs on its probers.
@@ -34,31 +33,14 @@ pub(super) fn secrets_of(state: &State, probe: &Resource) -> Vec<String> {
 /// The uses by the listed targets of a probe.
 pub(super) fn uses_of_probe(state: &State, probe: &Resource) -> Vec<SecretUse> {
     let Some(Spec::Probe(spec)) = &probe.spec else { return Vec::new() };
-    let secrets = secrets_of(state, probe);
-    if secrets.is_empty() {
+    if secrets_of(state, probe).is_empty() {
         return Vec::new();
     }
     let checks = spec.targets.iter().flat_map(|target| lower::check_spec(spec, target));
-    checks.flat_map(|check| uses_of_check(&probe.namespace, &secrets, &check)).collect()
+    checks.flat_map(|check| uses_of_check(&probe.namespace, &check)).collect()
 }
 
-/// Empty if only a run can tell the hosts.
-pub(super) fn uses_of_check(
-    namespace: &str,
-    secrets: &[String],
-    check: &CheckSpec,
-) -> Vec<SecretUse> {
-    let Some(CheckKind { kind: Some(kind) }) = &check.kind else { return Vec::new() };
-    let addresses = kind.description().addresses();
-    let hosts =
-        BTreeSet::from_iter(addresses.iter().map(|one| endpoint::host_and_port(one.text).0));
-    if hosts.is_empty() || hosts.iter().any(|host| host.contains("$(")) {
-        return Vec::new();
-    }
-    let of_secret = |secret: &String| SecretUse {
-        namespace: namespace.to_owned(),
-        secret: secret.clone(),
-        hosts: hosts.iter().copied().map(str::to_owned).collect(),
-    };
-    secrets.iter().map(of_secret).collect()
+pub(super) fn uses_of_check(namespace: &str, check: &CheckSpec) -> Vec<SecretUse> {
+    let all = SecretUses::of_check(check).0.into_iter();
+    all.map(|(secret, to)| SecretUse { namespace: namespace.to_owned(), secret, to }).collect()
 }

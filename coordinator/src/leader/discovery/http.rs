@@ -22,11 +22,12 @@ pub(super) async fn query(
         .header("accept", "application/json")
         .header("x-prometheus-refresh-interval-seconds", refresh.as_secs());
     if !http.bearer_secret_ref.is_empty() {
-        request = request.bearer_auth(sources.token(&http.bearer_secret_ref, &http.url).await?);
+        request = request
+            .bearer_auth(sources.token(&http.bearer_secret_ref, &http.url, &http.ca_pem).await?);
     } else if !http.password_secret_ref.is_empty() {
         request = request.basic_auth(
             &http.username,
-            Some(sources.secret(&http.password_secret_ref, &http.url).await?),
+            Some(sources.secret(&http.password_secret_ref, &http.url, &http.ca_pem).await?),
         );
     }
     let body = body(sources, request).await?;

@@ -246,7 +246,7 @@ async fn account(
     if !kubernetes.api_server.is_empty() {
         let token = match kubernetes.token_secret_ref.as_str() {
             "" => String::new(),
-            name => sources.token(name, &kubernetes.api_server).await?,
+            name => sources.token(name, &kubernetes.api_server, &kubernetes.ca_pem).await?,
         };
         return Ok((
             Account { url: kubernetes.api_server.clone(), token },

@@ -9,6 +9,7 @@ use probity_rpc::redact::Redactor;
 
 use crate::egress::{Clients, Egress, Policy, host_of};
 use crate::parsing::Parsing;
+use crate::secret_uses::requests::of_inventory;
 use crate::secrets::Secrets;
 
 /// Maximum size of one answer or file. Ten thousand targets with their labels have about 5 MiB.
@@ -72,17 +73,28 @@ impl Sources {
         Sources { namespace, hidden, ..self.clone() }
     }
 
-    /// Reads the secret `name`, which the caller is about to send to `url`. Fails if the secret may
-    /// not be sent to that host. Also remembers the value, so that it can be redacted from error
-    /// messages.
-    pub(super) async fn secret(&self, name: &str, url: &str) -> Result<String, String> {
-        let secret = self.secrets.read_for(name, &self.namespace, Some(&host_of(url))).await?;
+    /// Reads the secret `name`, which the caller is about to send to `url`. `ca_pem` has the
+    /// certificates that it also trusts. Fails if the secret may not be sent by that route. Also
+    /// remembers the value, so that it can be redacted from error messages.
+    pub(super) async fn secret(
+        &self,
+        name: &str,
+        url: &str,
+        ca_pem: &str,
+    ) -> Result<String, String> {
+        let to = of_inventory(name, url, ca_pem).destinations(name, Some(&host_of(url)));
+        let secret = self.secrets.read_for(name, &self.namespace, &to).await?;
         self.hidden.add(&secret);
         Ok(secret)
     }
 
     /// Like [`Sources::secret`], for a token, which must not be empty.
-    pub(super) async fn token(&self, name: &str, url: &str) -> Result<String, String> {
-        probity_rpc::secrets::not_empty(name, self.secret(name, url).await?)
+    pub(super) async fn token(
+        &self,
+        name: &str,
+        url: &str,
+        ca_pem: &str,
+    ) -> Result<String, String> {
+        probity_rpc::secrets::not_empty(name, self.secret(name, url, ca_pem).await?)
     }
 }

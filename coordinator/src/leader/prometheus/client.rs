@@ -16,6 +16,7 @@ use super::answer::{Failure, Found};
 use super::server::{Memory, Server, name_of};
 use crate::egress::Egress;
 use crate::notify::receiver_secrets::Reader;
+use crate::secret_uses::requests::of_data_source;
 use crate::secrets::Secrets;
 
 /// How long a source is used before its secrets are read again.
@@ -171,7 +172,8 @@ impl Client {
     ) -> Result<Arc<Server>, String> {
         let hidden = Redactor::default();
         let Shared { secrets, egress, memory, .. } = &*self.0;
-        let reader = Reader { secrets, egress, namespace, hidden: &hidden };
+        let uses = of_data_source(source);
+        let reader = Reader { secrets, egress, namespace, hidden: &hidden, uses: &uses };
         let server = Server::open(&reader, source, memory, Purpose::Present.per_server_max()).await;
         server.map(Arc::new).map_err(|error| format!("{}: {}", name_of(source), hidden.text(error)))
     }

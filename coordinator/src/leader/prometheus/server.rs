@@ -21,7 +21,8 @@ use crate::egress::{attempt, cause, encode, host_of, read_limited};
 use crate::notify::http_endpoint::{HttpEndpoint, asked_pause};
 use crate::notify::mail_token::{TokenRequest, Tokens};
 use crate::notify::receiver_secrets::Reader;
-use crate::notify::receivers::{HttpAddress, Key, Url};
+use crate::notify::receivers::{HttpAddress, Url};
+use crate::secret_uses::requests::address_of;
 
 /// Limit for one unpacked answer: about a million samples. A range with more is read in parts.
 const ANSWER_BYTES_MAX: usize = 32 << 20;
@@ -113,13 +114,7 @@ impl Server {
         memory: &Memory,
         connections_max: usize,
     ) -> Result<Server, String> {
-        let url = Url::Open(format!("{}/api/v1/", source.url.trim_end_matches('/')));
-        let address = HttpAddress {
-            key: Key::of(source.auth.as_ref()),
-            tls: source.tls.as_ref(),
-            ..HttpAddress::new(url, source.proxy.as_ref())
-        };
-        let endpoint = reader.http(address).await?;
+        let endpoint = reader.http(address_of(source)).await?;
         let url: reqwest::Url = endpoint.url.parse().map_err(|e| format!("invalid URL: {e}"))?;
         endpoint.egress.check(&url).await?;
         let http = endpoint.egress.client(0, &endpoint.tls)?.timeout(TIMEOUT);

@@ -96,19 +96,24 @@ fn alerts_of<'a>(receiver: &'a PagerDutyReceiver, incident: &str) -> About<'a> {
     if receiver.api_key_secret_ref.is_empty() {
         return About::Unknown("the incident has no incident_key; set pagerduty.apiKey");
     }
+    let keys = |list: &Value| {
+        let alerts = list["alerts"].as_array().into_iter().flatten();
+        alerts.filter_map(|alert| alert["alert_key"].as_str().map(str::to_owned)).collect()
+    };
+    let path = format!("/incidents/{}/alerts?limit=100", encode(incident));
+    About::Listed { address: api_address(receiver, &path), keys }
+}
+
+/// The address of a path in the REST API.
+pub(crate) fn api_address<'a>(receiver: &'a PagerDutyReceiver, path: &str) -> HttpAddress<'a> {
     let base = match receiver.api_url.trim_end_matches('/') {
         "" if host_of(&receiver.url) == "events.eu.pagerduty.com" => "https://api.eu.pagerduty.com",
         "" => "https://api.pagerduty.com",
         own => own,
     };
-    let url = Url::Open(format!("{base}/incidents/{}/alerts?limit=100", encode(incident)));
+    let url = Url::Open(format!("{base}{path}"));
     let key = Key::Header { prefix: "Token token=", secret: &receiver.api_key_secret_ref };
-    let keys = |list: &Value| {
-        let alerts = list["alerts"].as_array().into_iter().flatten();
-        alerts.filter_map(|alert| alert["alert_key"].as_str().map(str::to_owned)).collect()
-    };
-    let address = HttpAddress { key, ..HttpAddress::new(url, receiver.proxy.as_ref()) };
-    About::Listed { address, keys }
+    HttpAddress { key, ..HttpAddress::new(url, receiver.proxy.as_ref()) }
 }
 
 fn event(delivery: &Delivery, texts: &Texts) -> Value {

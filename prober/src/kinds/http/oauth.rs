@@ -33,15 +33,21 @@ pub(super) async fn token(
     shared: Shared<'_>,
     credentials: &OAuth2ClientCredentials,
 ) -> Result<String, Failure> {
+    let uri = url::parse(&credentials.token_url).ok();
+    let host = uri.as_ref().and_then(http::Uri::host).unwrap_or_default();
+    // A cached token is as good as the secrets, so each use needs their permission.
+    let secret = attempt.secret(&credentials.client_secret_ref, host).await?;
+    for name in credentials.secret_names() {
+        if *name != credentials.client_secret_ref && attempt.secrets.iter().any(|own| own == name) {
+            attempt.secret(name, host).await?;
+        }
+    }
     let tokens = &attempt.context.states.get::<Tokens>().0;
     let key = cache_key(attempt.namespace, credentials);
     if let Some(token) = tokens.get(&key).filter(|t| t.until > Instant::now()) {
         attempt.hidden.add(&token.secret);
         return Ok(token.secret.clone());
     }
-    let uri = url::parse(&credentials.token_url).ok();
-    let host = uri.as_ref().and_then(http::Uri::host).unwrap_or_default();
-    let secret = attempt.secret(&credentials.client_secret_ref, host).await?;
     let before = attempt.phases.alias(Some("auth"));
     let (peer, facts) = (attempt.peer.clone(), attempt.facts.clone());
     let oddities = attempt.oddities.clone();

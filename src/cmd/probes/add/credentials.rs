@@ -1,12 +1,15 @@
 //! Moves the credentials in the flags of `add` into secrets, so that a user can commit the files.
 //!
-//! Each secret gets an `.allow` file for its host. An existing secret is never overwritten, because
-//! another resource may use it.
+//! Each secret gets an `.allow` file for its namespace and its route. An existing secret is never
+//! overwritten, because another resource may use it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use probity_proto::secret_refs::{self, is_credential, is_credential_name};
+use probity_proto::secret_uses::SecretUses;
+use probity_proto::v1::CheckSpec;
+use probity_rpc::allow_file::AllowFile;
 use serde_json::{Value, json};
 
 /// The secrets of one probe.
@@ -14,8 +17,10 @@ pub(super) struct Credentials<'a> {
     dir: &'a Path,
     probe: &'a str,
     target: &'a str,
-    /// The text of each secret and of its `.allow` file, by the name of the file.
-    pub(super) files: BTreeMap<String, String>,
+    /// The names of existing secrets whose `.allow` files reject this probe.
+    rejected: BTreeSet<String>,
+    /// The host and the value of each secret, by its name.
+    planned: BTreeMap<String, (String, String)>,
 }
 
 /// The secrets to which a part of a document refers.
@@ -54,34 +59,57 @@ pub(super) fn exposed_fields(path: &str, value: &Value) -> Vec<String> {
 
 impl<'a> Credentials<'a> {
     pub(super) fn new(dir: &'a Path, probe: &'a str, target: &'a str) -> Self {
-        Credentials { dir, probe, target, files: BTreeMap::new() }
+        Credentials { dir, probe, target, rejected: BTreeSet::new(), planned: BTreeMap::new() }
+    }
+
+    /// Returns the text of each secret and of its `.allow` file, by the name of the file. If an
+    /// existing file rejects `check`, it returns `None`, and the caller plans the secrets again.
+    pub(super) fn take_files(
+        &mut self,
+        check: &CheckSpec,
+        namespaces: &[String],
+    ) -> Option<BTreeMap<String, String>> {
+        let uses = SecretUses::of_check(check);
+        let mut files = BTreeMap::new();
+        for (name, (host, value)) in std::mem::take(&mut self.planned) {
+            let to = uses.destinations(&name, Some(&host));
+            let file = format!("{name}.allow");
+            let permits = |text: String| {
+                AllowFile::parse(&text)
+                    .is_ok_and(|old| namespaces.iter().all(|n| old.check(&name, n, &to).is_ok()))
+            };
+            if !std::fs::read_to_string(self.dir.join(&file)).ok().is_none_or(permits) {
+                self.rejected.insert(name);
+                return None;
+            }
+            files.insert(file, AllowFile::text(namespaces, &to));
+            files.insert(name, value);
+        }
+        Some(files)
     }
 
     /// Plans a secret for the host of `url`, and returns its name.
     pub(super) fn store_for(&mut self, url: &str, purpose: &str, value: &str) -> String {
         let url = url::Url::parse(url).ok();
         let host = url.as_ref().and_then(url::Url::host_str).unwrap_or_default();
-        let allow = format!("hosts: [{}]\n", json!(host));
         let purpose = purpose.to_lowercase().replace(|c: char| !c.is_ascii_alphanumeric(), "-");
         let base = format!("{}-{purpose}", self.probe);
         let numbered = (2..u32::MAX).map(|number| format!("{base}-{number}"));
         let name = std::iter::once(base.clone())
             .chain(numbered)
-            .find(|name| self.can_use(name, value, &allow))
+            .find(|name| self.can_use(name, value))
             .unwrap_or_default();
-        self.files.insert(format!("{name}.allow"), allow);
-        self.files.insert(name.clone(), value.to_owned());
+        self.planned.insert(name.clone(), (host.to_owned(), value.to_owned()));
         name
     }
 
     /// Whether the name is free, or an earlier command has stored the same secret under it.
-    fn can_use(&self, name: &str, value: &str, allow: &str) -> bool {
-        let files = [(self.dir.join(name), value), (self.dir.join(format!("{name}.allow")), allow)];
-        let is_free = files.iter().all(|(path, _)| path.symlink_metadata().is_err());
-        let is_same = files
-            .iter()
-            .all(|(path, text)| std::fs::read_to_string(path).is_ok_and(|old| old == *text));
-        !self.files.contains_key(name) && (is_free || is_same)
+    fn can_use(&self, name: &str, value: &str) -> bool {
+        let [secret, allow] = [name, &format!("{name}.allow")].map(|file| self.dir.join(file));
+        let is_free = [&secret, &allow].iter().all(|path| path.symlink_metadata().is_err());
+        let is_same =
+            allow.is_file() && std::fs::read_to_string(&secret).is_ok_and(|old| old == value);
+        !self.planned.contains_key(name) && !self.rejected.contains(name) && (is_free || is_same)
     }
 
     /// Plans a secret for the target, and returns `{secretRef: NAME}`.

@@ -10,8 +10,8 @@ use probity_proto::probe_kind::ProbeKind;
 use probity_proto::secret_refs::is_credential;
 use probity_proto::units::format_duration;
 use probity_proto::v1::{
-    BodyAssertion, Header, HeaderAssertion, ResolverServer, ResolverTransport, StatusRange,
-    body_assertion, header_assertion, http_auth,
+    BodyAssertion, Header, HeaderAssertion, ResolverServer, StatusRange, body_assertion,
+    header_assertion, http_auth,
 };
 use probity_resources::proposal::Subject;
 use probity_resources::{FAMILIES, HTTP_VERSIONS, LOOK_MODES};
@@ -85,7 +85,7 @@ impl Flags {
             (limit.phase.replace("first_byte", "firstByte"), json!(format_duration(limit.max_us)))
         });
         let source = json!({"address": net.source_address, "interface": net.source_interface});
-        let servers = Vec::from_iter(net.resolver_servers.iter().map(server_url));
+        let servers = Vec::from_iter(net.resolver_servers.iter().map(ResolverServer::url));
         let mut fields = json!({
             "interval": self.interval_us.map(format_duration),
             "timeout": self.timeout_us.map(format_duration),
@@ -273,17 +273,6 @@ fn pairs(all: &[Header], credentials: &mut Credentials<'_>) -> Result<Value, Fai
     Ok(object)
 }
 
-fn server_url(server: &ResolverServer) -> String {
-    let scheme = match server.transport() {
-        ResolverTransport::Udp => "udp",
-        ResolverTransport::Tcp => "tcp",
-        ResolverTransport::Tls => "tls",
-        ResolverTransport::Https => "https",
-    };
-    let url = format!("{scheme}://{}{}#{}", server.address, server.path, server.server_name);
-    url.trim_end_matches('#').to_owned()
-}
-
 fn status_text(StatusRange { from, to }: &StatusRange) -> Value {
     if from == to { json!(from) } else { json!(format!("{from}-{to}")) }
 }
@@ -331,7 +320,9 @@ mod tests {
         let subject = Subject::parse(&args.new.targets[0]).expect(line);
         let mut credentials = Credentials::new(dir.path(), "a", subject.url());
         let fields = flags.fields(&subject, &mut credentials)?;
-        Ok((subject.with_fields(fields).expect(line).check().clone(), credentials.files))
+        let check = subject.with_fields(fields).expect(line).check().clone();
+        let files = credentials.take_files(&check, &["shop".to_owned()]).expect(line);
+        Ok((check, files))
     }
 
     /// Removes the differences that do not come from flags.
@@ -371,23 +362,26 @@ mod tests {
     }
 
     #[test]
-    fn credentials_become_secrets_for_one_host() {
-        for line in [
-            "a.test -u me:hush",
-            "a.test -u hush:",
-            "a.test -H X-Api-Key:hush",
-            "a.test -F password=hush",
-            "a.test -d token=hush",
-            "a.test --json {\"login\":{\"password\":\"hush\"}}",
-            "b.test -x http://a.test:3128 -U me:hush",
-            "wss://a.test -H Cookie:hush",
-            "a.test:1 --send AUTH:hush\\r\\n",
+    fn credentials_become_secrets_for_one_namespace_and_route() {
+        for (line, route) in [
+            ("a.test -u me:hush", "443"),
+            ("a.test -u hush:", "443"),
+            ("a.test -H X-Api-Key:hush --resolve a.test:192.0.2.1", "443 hosts=a.test:192.0.2.1"),
+            ("a.test -F password=hush -x http://b.test:1", "443 proxy=http://b.test:1"),
+            ("http://a.test -d token=hush", "80 plaintext"),
+            ("a.test --json {\"login\":{\"password\":\"hush\"}}", "443"),
+            ("b.test -x http://a.test:3128 -U me:hush", "3128 plaintext"),
+            ("wss://a.test -H Cookie:hush --server-name b", "443 serverName=b"),
+            ("a.test:1 --send AUTH:hush\\r\\n", "1 plaintext"),
+            ("a.test:1 --tls --send AUTH:hush\\r\\n", "1"),
         ] {
             let (check, files) = added(line).expect(line);
 
             assert!(!format!("{check:?}").contains("hush"), "{line}");
             let (name, _) = files.iter().find(|(_, text)| text.ends_with("hush")).expect(line);
-            assert_eq!(files[&format!("{name}.allow")], "hosts: [\"a.test\"]\n", "{line}");
+            let allow =
+                format!("namespaces: [\"shop\"]\nhosts: [\"a.test\"]\n#!route a.test:{route}\n");
+            assert_eq!(files[&format!("{name}.allow")], allow, "{line}");
         }
     }
 

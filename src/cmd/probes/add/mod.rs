@@ -27,7 +27,7 @@ use serde::Serialize;
 use crate::args::{AddArgs, Format, Global, NewFiles};
 use crate::client::api::Api;
 use crate::client::local_up::{LocalFiles, LocalUp, possible_data_dirs};
-use crate::client::settings::{Contexts, Settings};
+use crate::client::settings::{Contexts, NAMESPACE, Settings};
 use crate::render::output::{invoked, print_err, print_result};
 use crate::{Fail, Outcome};
 use flags::Flags;
@@ -78,6 +78,7 @@ pub(crate) async fn run(args: AddArgs, global: &Global) -> Outcome {
     let secrets_dir = secrets_dir.map_or(Path::new(USUAL_SECRETS_DIR), |dir| dir.as_path());
     let surroundings = Surroundings {
         secrets_dir,
+        namespaces: namespaces(global, up.as_ref().filter(|up| up.follows(dir))),
         other_files: &[],
         parameters: up.as_ref().map(|up| up.parameters.clone()).unwrap_or_default(),
         address_policy: AddressPolicy::Anywhere,
@@ -108,6 +109,15 @@ pub(crate) async fn run(args: AddArgs, global: &Global) -> Outcome {
         print_err!("{}", next_step(dir, Some(&up)));
     }
     confirmed.map(|_| ExitCode::SUCCESS)
+}
+
+/// The namespace of the user's `apply`, and that of an `up` that applies the files first.
+fn namespaces(global: &Global, up: Option<&LocalFiles>) -> Vec<String> {
+    let own = Settings::resolve(global).map(|settings| settings.namespace);
+    let mut all = vec![own.unwrap_or_else(|_| NAMESPACE.to_owned())];
+    all.extend(up.map(|_| NAMESPACE.to_owned()));
+    all.dedup();
+    all
 }
 
 /// Asks `up` to run the added resources. Returns a line if a running `up` has confirmed that.
@@ -200,7 +210,7 @@ pub(crate) async fn write_files(new: &NewFiles, around: &Surroundings<'_>) -> Re
     folder.note_stored(&around.stored, around.secrets_dir);
     let mut added = Added::default();
     for chat in &chats {
-        added.receivers.push(receivers::add(&mut folder, chat, format, around.secrets_dir)?);
+        added.receivers.push(receivers::add(&mut folder, chat, format, around)?);
     }
     added.earlier_receivers = receivers::earlier(&folder, &added.receivers);
     if !chats.is_empty() {

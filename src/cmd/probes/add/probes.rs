@@ -35,6 +35,8 @@ type Secrets = BTreeMap<String, String>;
 /// Where the new files will run.
 pub(crate) struct Surroundings<'a> {
     pub(crate) secrets_dir: &'a Path,
+    /// The namespaces in which the files will be applied. Only these may use the new secrets.
+    pub(crate) namespaces: Vec<String>,
     /// Further files and directories with resources.
     pub(crate) other_files: &'a [PathBuf],
     /// The values of `up --set`.
@@ -135,8 +137,13 @@ impl Planner<'_> {
     fn fields(&self, subject: &Subject, name: &str) -> Result<(Value, Secrets), Fail> {
         let Some(flags) = &self.around.flags else { return Ok((Value::Null, Secrets::new())) };
         let mut credentials = Credentials::new(self.around.secrets_dir, name, subject.url());
-        let fields = flags.fields(subject, &mut credentials)?;
-        Ok((fields, credentials.files))
+        loop {
+            let fields = flags.fields(subject, &mut credentials)?;
+            let complete = with_fields(subject, fields.clone())?;
+            if let Some(files) = credentials.take_files(complete.check(), &self.around.namespaces) {
+                return Ok((fields, files));
+            }
+        }
     }
 
     /// Finds the unedited file that this command corrects, with flags or with `http://`.
@@ -158,7 +165,9 @@ impl Planner<'_> {
     /// Accepts an existing probe if it has the fields of all flags. Restores its missing secrets.
     fn keep(&mut self, known: Known, subject: &Subject) -> Result<AddedProbe, Fail> {
         let name = &known.name;
-        let (fields, secrets) = self.fields(subject, name)?;
+        // With -k, the restored secrets must permit a probe that accepts any certificate.
+        let unverified = subject.unverified().filter(|_| known.text().contains("skipVerify: true"));
+        let (fields, secrets) = self.fields(unverified.as_ref().unwrap_or(subject), name)?;
         if !fields.is_null() && !contains(&known.probe_document()["spec"], &fields) {
             let mut message = format!(
                 "probe {name} already has this target, so nothing was written: change it with \
@@ -245,7 +254,9 @@ async fn look_at(
         secrets,
         ..ContextConfig::default()
     });
-    let look = |(i, subject)| async move { (i, probity_prober::look(context, subject).await) };
+    let namespace = around.namespaces.first().map_or("", String::as_str);
+    let look =
+        |(i, subject)| async move { (i, probity_prober::look(context, namespace, subject).await) };
     let looks = futures_util::stream::iter(subjects.iter().enumerate().map(look));
     let mut looks = looks.buffer_unordered(LOOKS_MAX).enumerate();
     let mut all = BTreeMap::new();

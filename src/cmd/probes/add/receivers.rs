@@ -1,11 +1,11 @@
 //! Plans the files for the URLs of `--notify`.
 
-use std::path::Path;
-
 use probity_resources::chat::{Chat, FORMATS, Format};
+use probity_rpc::allow_file::AllowFile;
 use serde::Serialize;
 
 use super::folder::{self, Folder, Known, KnownReceiver};
+use super::probes::Surroundings;
 use crate::Fail;
 use crate::render::output::print_err;
 
@@ -45,7 +45,7 @@ pub(super) fn add(
     folder: &mut Folder,
     chat: &Chat,
     chosen: Option<&str>,
-    secrets_dir: &Path,
+    Surroundings { secrets_dir, namespaces, .. }: &Surroundings<'_>,
 ) -> Result<AddedReceiver, Fail> {
     if let Some(warning) = chat.warning() {
         print_err!("warning: {warning}");
@@ -85,7 +85,8 @@ pub(super) fn add(
         }
     };
     folder.plan_secret(secrets_dir.join(&new.secret), chat.secret());
-    folder.plan_secret(secrets_dir.join(format!("{}.allow", new.secret)), chat.allow());
+    let allow = AllowFile::text(namespaces, &chat.destinations());
+    folder.plan_secret(secrets_dir.join(format!("{}.allow", new.secret)), allow);
     folder.receivers.insert(chat.secret().trim().to_owned(), new.clone());
     Ok(AddedReceiver {
         created: unfinished.is_none(),
