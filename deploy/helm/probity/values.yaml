@@ -59,6 +59,7 @@ coordinator:
   config: {}
   # Secrets of the release's namespace for receivers and discovery, by the name in secretRef:
   #   pagerduty: {secret: paging, key: ROUTING_KEY, namespaces: [shop], hosts: ["*.pagerduty.com"]}
+  # The optional list `routes` has the #!route lines of the .allow file, such as "*.pagerduty.com".
   secrets: {}
   # Environment variables, such as OTEL_EXPORTER_OTLP_ENDPOINT.
   env: []

@@ -210,7 +210,8 @@ readinessProbe:
 {{/* The entries NAME.allow of a ConfigMap. Takes a component's secrets. */}}
 {{- define "probity.allowFiles" -}}
 {{- range $name, $secret := . }}
-{{ $name }}.allow: {{ pick $secret "namespaces" "hosts" | toJson | quote }}
+{{- $lines := prepend (default (list) $secret.routes) (pick $secret "namespaces" "hosts" | toJson) }}
+{{ $name }}.allow: {{ join "\n#!route " $lines | quote }}
 {{- end }}
 {{- end }}
 
