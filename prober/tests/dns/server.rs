@@ -95,9 +95,11 @@ pub(crate) fn zone_answer(query: &Message) -> Message {
         }
         ("shop.example.", 15) => vec![RData::MX(MX::new(10, name("Mail.Shop.example.")))],
         ("shop.example.", 16) if question.query_class() == DNSClass::CH => {
-            vec![RData::TXT(TXT::new(vec!["chaos".to_owned()]))]
+            vec![RData::TXT(TXT::try_new(vec!["chaos".to_owned()]).expect("a short text"))]
         }
-        ("shop.example.", 16) => vec![RData::TXT(TXT::new(vec!["v=spf1 -all".to_owned()]))],
+        ("shop.example.", 16) => {
+            vec![RData::TXT(TXT::try_new(vec!["v=spf1 -all".to_owned()]).expect("a short text"))]
+        }
         ("example.", 6) => vec![RData::SOA(SOA::new(
             name("ns.example."),
             name("admin.example."),

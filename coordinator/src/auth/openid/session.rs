@@ -124,7 +124,7 @@ mod tests {
 
     /// Creates an authority, and the files of one certificate for each role.
     fn issue<const N: usize>(dir: &std::path::Path, roles: [Role; N]) -> [TlsFiles; N] {
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        probity_rpc::crypto::install();
         let (root_pem, root_key) = Authority::root(LIFETIME_MAX).expect("a root");
         let root = Authority::load(&root_pem, &root_key).expect("the root");
         roles.map(|role| {
