@@ -8,7 +8,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use jiff::Timestamp;
 use probity_coordinator_node::Node;
-use probity_core::expiry::{self, Watch};
+use probity_core::expiry::Watch;
 use probity_core::{State, number_key};
 use probity_proto::times::SECOND_US;
 use probity_proto::v1::{CredentialKind, ExpiringCredential, MemberWarning, WarningKind};
