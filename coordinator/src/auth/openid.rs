@@ -26,7 +26,7 @@ use probity_rpc::access::Caller;
 use probity_rpc::redact::Redactor;
 use serde_json::Value;
 
-use crate::egress::{Egress, cause, encode, read_limited};
+use crate::egress::{Egress, attempt, cause, encode, read_limited};
 use crate::secrets::Secrets;
 pub(crate) use attempt::Attempt;
 pub(crate) use config::{OpenIdConfig, OpenIdFile};
@@ -386,9 +386,11 @@ async fn read_json(
     request: reqwest::RequestBuilder,
     hidden: &Redactor,
 ) -> Result<Value, String> {
-    let response = request.send().await.map_err(|e| cause(&e))?;
-    let status = response.status();
-    let answer = read_body(url, response).await;
+    let read = async {
+        let response = request.send().await.map_err(|e| cause(&e))?;
+        Ok::<_, String>((response.status(), read_body(url, response).await))
+    };
+    let (status, answer) = attempt("identity provider", read).await?;
     if status.is_success() {
         return answer;
     }
