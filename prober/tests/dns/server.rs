@@ -95,10 +95,12 @@ pub(crate) fn zone_answer(query: &Message) -> Message {
         }
         ("shop.example.", 15) => vec![RData::MX(MX::new(10, name("Mail.Shop.example.")))],
         ("shop.example.", 16) if question.query_class() == DNSClass::CH => {
-            vec![RData::TXT(TXT::try_new(vec!["chaos".to_owned()]).expect("a short text"))]
+            vec![RData::TXT(TXT::try_new(["chaos".as_bytes()].into_iter()).expect("a short text"))]
         }
         ("shop.example.", 16) => {
-            vec![RData::TXT(TXT::try_new(vec!["v=spf1 -all".to_owned()]).expect("a short text"))]
+            vec![RData::TXT(
+                TXT::try_new(["v=spf1 -all".as_bytes()].into_iter()).expect("a short text"),
+            )]
         }
         ("example.", 6) => vec![RData::SOA(SOA::new(
             name("ns.example."),

@@ -158,7 +158,7 @@ fn txt_server(text: &'static [u8]) -> u16 {
             let mut reply = Message::response(query.metadata.id, query.metadata.op_code);
             reply.metadata.message_type = MessageType::Response;
             for question in query.queries {
-                let data = RData::TXT(TXT::from_bytes(vec![text]));
+                let data = RData::TXT(TXT::try_new([text].into_iter()).expect("a short text"));
                 reply.add_answer(Record::from_rdata(question.name().clone(), 60, data));
                 reply.add_query(question);
             }

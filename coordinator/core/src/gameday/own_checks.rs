@@ -49,7 +49,7 @@ pub(super) fn of_fault<'a>(
     }
     if let Some(role) = &step.role {
         let all = checks::records_of_probe(state, &plan.namespace, &role.probe);
-        places.extend(all.filter(|check| is_named(check)).filter_map(|c| place_of(c)));
+        places.extend(all.filter(|check| is_named(check)).filter_map(place_of));
     }
     let watched = watched::probes(state, plan);
     let all = state.checks.prefix(&key::prefix(&[&plan.namespace]));

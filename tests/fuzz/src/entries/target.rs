@@ -34,7 +34,7 @@ pub(crate) fn dns_seeds() -> Vec<Vec<u8>> {
             Record::from_rdata(name("b.example."), 60, RData::CNAME(CNAME(name("shop.example.")))),
         ]),
         answer(vec![record(RData::TXT(
-            TXT::try_new(vec!["a b".to_owned()]).expect("a short text"),
+            TXT::try_new(["a b".as_bytes()].into_iter()).expect("a short text"),
         ))]),
         b"\x12\x34\x81\x80\0\x01\0\x01\0\0\0\0\x04shop\x07example\0\0\x01\0\x01\xc0\x0c\xff\x00\0\
          \x01\0\0\0\x3c\0\x03abc"
