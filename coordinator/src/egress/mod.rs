@@ -16,7 +16,8 @@ use std::time::Duration;
 
 use probity_rpc::address::AddressPolicy;
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
-use reqwest::{ClientBuilder, Url, redirect};
+use reqwest::header::{AUTHORIZATION, HeaderValue};
+use reqwest::{ClientBuilder, RequestBuilder, Url, redirect};
 use tokio::sync::OnceCell;
 
 pub(crate) use body::read_limited;
@@ -180,6 +181,16 @@ impl Clients {
     }
 }
 
+/// Sets the header `Authorization`. Unlike `bearer_auth`, this accepts text outside of ASCII.
+pub(crate) fn authorize(request: RequestBuilder, text: &str) -> RequestBuilder {
+    let Ok(mut value) = HeaderValue::from_bytes(text.as_bytes()) else {
+        // The builder reports the invalid value.
+        return request.header(AUTHORIZATION, text);
+    };
+    value.set_sensitive(true);
+    request.header(AUTHORIZATION, value)
+}
+
 /// Whether a URL has the scheme `http` or `https`.
 pub(crate) fn is_http(url: &Url) -> bool {
     matches!(url.scheme(), "http" | "https")
@@ -228,6 +239,18 @@ mod tests {
             let checked = policy.check_url(&url.parse().expect("a URL"));
             assert!(checked.is_err_and(|m| m.contains("is not allowed")), "{url}");
         }
+    }
+
+    #[test]
+    fn credential_can_have_any_printable_text() {
+        probity_rpc::crypto::install();
+        let client = client(Policy(AddressPolicy::Remote).into(), 0);
+        let build = |text| authorize(client.get("http://hooks.test/"), text).build();
+
+        let request = build("Bearer grün").expect("a request");
+
+        assert_eq!(request.headers()[AUTHORIZATION].as_bytes(), "Bearer grün".as_bytes());
+        assert!(build("Bearer a\r\nb").is_err());
     }
 
     #[test]

@@ -72,11 +72,11 @@ impl HttpEndpoint {
     pub(crate) fn authorize(&self, request: reqwest::RequestBuilder) -> reqwest::RequestBuilder {
         match &self.credential {
             Credential::None | Credential::Field { .. } => request,
-            Credential::Bearer(token) => request.bearer_auth(token),
+            Credential::Bearer(token) => egress::authorize(request, &format!("Bearer {token}")),
             Credential::Basic { username, password } => {
                 request.basic_auth(username, Some(password))
             }
-            Credential::Header(value) => request.header("authorization", value),
+            Credential::Header(value) => egress::authorize(request, value),
         }
     }
 
@@ -137,8 +137,13 @@ impl HttpEndpoint {
         for (name, value) in self.keys.headers(&message.id, since_1970().as_secs(), &body) {
             request = request.header(name, value);
         }
-        execute(request.header("content-type", &message.content_type).body(body).timeout(timeout))
-            .await
+        execute(
+            request
+                .header("content-type", message.content_type.as_bytes())
+                .body(body)
+                .timeout(timeout),
+        )
+        .await
     }
 }
 

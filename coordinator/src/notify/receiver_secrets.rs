@@ -90,7 +90,7 @@ impl Reader<'_> {
                     return Err(format!("header {name:?} has more than {HEADER_BYTES_MAX} bytes"));
                 }
             }
-            let mut value = HeaderValue::try_from(text).map_err(|_| invalid())?;
+            let mut value = HeaderValue::from_bytes(text.as_bytes()).map_err(|_| invalid())?;
             value.set_sensitive(true);
             headers.append(HeaderName::try_from(name).map_err(|_| invalid())?, value);
         }

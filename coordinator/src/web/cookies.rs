@@ -32,7 +32,7 @@ pub(super) fn cookie<'a>(request: &'a HeaderMap, name: &str) -> Option<&'a str> 
 pub(super) fn set_cookie(response: &mut HeaderMap, name: &str, value: &str, age_s: u32) {
     let age_s = if value.is_empty() { 0 } else { age_s };
     let line = format!("{name}={value}; Path=/; Max-Age={age_s}; Secure; HttpOnly; SameSite=Lax");
-    if let Ok(line) = HeaderValue::from_str(&line) {
+    if let Ok(line) = HeaderValue::from_bytes(line.as_bytes()) {
         response.append(header::SET_COOKIE, line);
     }
 }

@@ -112,7 +112,7 @@ fn insert(headers: &mut HeaderMap, name: &str, value: &str) -> Result<(), Failur
     };
     headers.append(
         HeaderName::try_from(name).map_err(|_| wrong())?,
-        HeaderValue::try_from(value).map_err(|_| wrong())?,
+        HeaderValue::from_bytes(value.as_bytes()).map_err(|_| wrong())?,
     );
     Ok(())
 }
@@ -134,8 +134,9 @@ impl Attempt<'_> {
                     format!("{what} {:?} is not valid in a header", header.secret_ref),
                 )
             };
-            let mut value = HeaderValue::try_from(format!("{}{secret}", header.prefix))
-                .map_err(|_| wrong("the value of secret"))?;
+            let mut value =
+                HeaderValue::from_bytes(format!("{}{secret}", header.prefix).as_bytes())
+                    .map_err(|_| wrong("the value of secret"))?;
             value.set_sensitive(true);
             headers.append(
                 HeaderName::try_from(&header.name)

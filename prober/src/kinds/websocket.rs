@@ -166,7 +166,7 @@ async fn request(
         let wrong = || unsupported(format!("header {:?} is not valid", pair.name));
         headers.append(
             HeaderName::try_from(&pair.name).map_err(|_| wrong())?,
-            HeaderValue::try_from(&*value).map_err(|_| wrong())?,
+            HeaderValue::from_bytes(value.as_bytes()).map_err(|_| wrong())?,
         );
     }
     attempt.secret_headers(&check.secret_headers, host, &mut headers).await?;
@@ -174,7 +174,7 @@ async fn request(
         let offered = check.subprotocols.join(", ");
         headers.insert(
             header::SEC_WEBSOCKET_PROTOCOL,
-            HeaderValue::try_from(offered).map_err(|e| unsupported(e.to_string()))?,
+            HeaderValue::from_bytes(offered.as_bytes()).map_err(|e| unsupported(e.to_string()))?,
         );
     }
     if let Some((name, value)) = attempt.trace_header() {

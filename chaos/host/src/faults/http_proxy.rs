@@ -113,7 +113,7 @@ async fn answer(
             let mut response = forward(request, server).await?;
             // The parameter parser has already validated the name and the value.
             if let (Ok(name), Ok(value)) =
-                (name.parse::<HeaderName>(), value.parse::<HeaderValue>())
+                (name.parse::<HeaderName>(), HeaderValue::from_bytes(value.as_bytes()))
             {
                 response.headers_mut().insert(name, value);
             }

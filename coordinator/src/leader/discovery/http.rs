@@ -7,7 +7,7 @@ use probity_resources::discovery::{Inventory, read_groups};
 use reqwest::{RequestBuilder, Response};
 
 use super::sources::{BODY_BYTES_MAX, Sources};
-use crate::egress::{TlsTexts, cause, read_limited};
+use crate::egress::{TlsTexts, authorize, cause, read_limited};
 
 const REDIRECTS_MAX: usize = 5;
 
@@ -22,8 +22,8 @@ pub(super) async fn query(
         .header("accept", "application/json")
         .header("x-prometheus-refresh-interval-seconds", refresh.as_secs());
     if !http.bearer_secret_ref.is_empty() {
-        request = request
-            .bearer_auth(sources.token(&http.bearer_secret_ref, &http.url, &http.ca_pem).await?);
+        let token = sources.token(&http.bearer_secret_ref, &http.url, &http.ca_pem).await?;
+        request = authorize(request, &format!("Bearer {token}"));
     } else if !http.password_secret_ref.is_empty() {
         request = request.basic_auth(
             &http.username,

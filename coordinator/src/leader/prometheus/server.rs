@@ -257,7 +257,7 @@ impl Server {
             post = post.bearer_auth(token);
         }
         for (name, value) in &self.headers {
-            post = post.header(name, value);
+            post = post.header(name, value.as_bytes());
         }
         if request.skips_cache {
             post = post.header("cache-control", "no-store");

@@ -137,7 +137,8 @@ fn route(
     let mut headers = Vec::new();
     for (name, value) in &options.connect_headers {
         attempt.hidden.add(value);
-        if HeaderName::try_from(name).is_err() || HeaderValue::try_from(value).is_err() {
+        if HeaderName::try_from(name).is_err() || HeaderValue::from_bytes(value.as_bytes()).is_err()
+        {
             return Err(failure(format!("proxy_connect_header {name:?} is not a valid header")));
         }
         headers.push(Header { name: name.clone(), value: value.clone() });

@@ -139,7 +139,7 @@ fn headers<'de, D: Deserializer<'de>>(file: D) -> Result<HeaderMap, D::Error> {
             return Err(D::Error::custom(format!("cannot set {name:?} (expected {expected})")));
         }
         let name = HeaderName::try_from(name).map_err(D::Error::custom)?;
-        Ok((name, HeaderValue::try_from(value).map_err(D::Error::custom)?))
+        Ok((name, HeaderValue::from_bytes(value.as_bytes()).map_err(D::Error::custom)?))
     };
     given.into_iter().map(header).collect()
 }

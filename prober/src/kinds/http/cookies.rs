@@ -72,7 +72,7 @@ impl Cookies {
             .filter(|pair| !pair.is_empty() && sent.iter().all(|c| c.name != name(pair)))
             .collect();
         pairs.extend(sent.iter().map(|cookie| format!("{}={}", cookie.name, cookie.value)));
-        let mut header = HeaderValue::try_from(pairs.join("; ")).ok()?;
+        let mut header = HeaderValue::from_bytes(pairs.join("; ").as_bytes()).ok()?;
         header.set_sensitive(true);
         Some(header)
     }

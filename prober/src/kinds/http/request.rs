@@ -209,7 +209,7 @@ impl Draft {
 }
 
 fn header_value(text: &str) -> Result<HeaderValue, Failure> {
-    HeaderValue::try_from(text)
+    HeaderValue::from_bytes(text.as_bytes())
         .map_err(|_| Failure::new(Reason::ProtocolError, "a header has an invalid value"))
 }
 
@@ -251,7 +251,7 @@ pub(super) fn basic(username: &str, password: &str) -> Result<HeaderValue, Failu
 }
 
 pub(super) fn secret_value(text: String) -> Result<HeaderValue, Failure> {
-    let mut value = HeaderValue::try_from(text)
+    let mut value = HeaderValue::from_bytes(text.as_bytes())
         .map_err(|_| Failure::new(Reason::SecretMissing, "the secret is not valid in a header"))?;
     value.set_sensitive(true);
     Ok(value)

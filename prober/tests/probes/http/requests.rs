@@ -33,6 +33,7 @@ async fn requests_contain_the_configured_method_headers_and_body() {
             ),
             Reason::Good,
         ),
+        (spec_expecting_body(a, "headers: {X-City: Zürich}", &["X-City: Zürich"]), Reason::Good),
         (
             spec_expecting_body(
                 a,
