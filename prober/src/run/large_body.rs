@@ -87,13 +87,12 @@ mod tests {
     use super::*;
     use crate::kinds::run;
     use crate::run::body_budget::FREE_BYTES;
-    use crate::run::phases::Phases;
     use crate::run::{ContextConfig, ProbeContext, RunInfo};
     use flate2::Compression;
     use flate2::write::GzEncoder;
     use probity_otel::SpanIds;
     use probity_proto::v1::check_kind::Kind;
-    use probity_proto::v1::{AddressFamily, CheckKind, CheckSpec, HttpCheck, HttpStep, NetOptions};
+    use probity_proto::v1::{CheckKind, CheckSpec, HttpCheck, HttpStep, NetOptions};
     use probity_rpc::address::AddressPolicy;
     use std::io::Write;
     use std::net::SocketAddr;
@@ -116,30 +115,7 @@ mod tests {
         net: &'c NetOptions,
         deadline: Instant,
     ) -> Attempt<'c> {
-        Attempt {
-            detour: None,
-            context,
-            namespace: "",
-            holder: Default::default(),
-            net,
-            family: AddressFamily::Any,
-            deadline,
-            phases: Phases::start(),
-            peer: String::new(),
-            needs: Default::default(),
-            trail: Default::default(),
-            facts: Vec::new(),
-            oddities: Default::default(),
-            certificate_expires_s: None,
-            good_message: String::new(),
-            secrets: &[],
-            has_default_days: false,
-            path: Vec::new(),
-            fallback: Default::default(),
-            own_work: Default::default(),
-            hidden: Default::default(),
-            span: (SpanIds::root(), false),
-        }
+        Attempt::new(context, net, deadline, (SpanIds::root(), false))
     }
 
     /// Takes all permits for processing large bodies, so that a run has to wait for one.
