@@ -14,10 +14,10 @@ use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 use super::http_endpoint::{Credential, HttpEndpoint, parse_url};
 use super::mail_token::TokenRequest;
 use super::receivers::{HttpAddress, Key, Url, mailbox};
+use super::secret_routes::{add_http, of_mail};
 use super::signature::SigningKeys;
 use super::smtp::{MailServer, Proof};
 use crate::egress::{Egress, Proxy, TlsTexts, host_of};
-use crate::secret_uses::requests::{add_http, of_mail};
 use crate::secrets::Secrets;
 
 /// Limit for a header with its secrets. Servers refuse far smaller ones.

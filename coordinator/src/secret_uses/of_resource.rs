@@ -11,8 +11,8 @@ use probity_proto::v1::receiver_spec::Receiver;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::{CheckSpec, IndicatorSpec, ProbeSpec, Resource, Target};
 
-use super::requests::{add_http, of_data_source, of_inventory, of_mail};
 use crate::notify::receivers::{Address, Url, kind, pagerduty_api_address};
+use crate::notify::secret_routes::{add_http, of_data_source, of_inventory, of_mail};
 use crate::secrets::Secrets;
 
 /// Whether a resource can name a secret. This is much faster than [`list`].

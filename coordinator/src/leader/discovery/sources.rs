@@ -8,8 +8,8 @@ use probity_proto::v1::Target;
 use probity_rpc::redact::Redactor;
 
 use crate::egress::{Clients, Egress, Policy, host_of};
+use crate::notify::secret_routes::of_inventory;
 use crate::parsing::Parsing;
-use crate::secret_uses::requests::of_inventory;
 use crate::secrets::Secrets;
 
 /// Maximum size of one answer or file. Ten thousand targets with their labels have about 5 MiB.

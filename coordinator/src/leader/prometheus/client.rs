@@ -16,7 +16,7 @@ use super::answer::{Failure, Found};
 use super::server::{Memory, Server, name_of};
 use crate::egress::Egress;
 use crate::notify::receiver_secrets::Reader;
-use crate::secret_uses::requests::of_data_source;
+use crate::notify::secret_routes::of_data_source;
 use crate::secrets::Secrets;
 
 /// How long a source is used before its secrets are read again.

@@ -22,7 +22,7 @@ use crate::notify::http_endpoint::{HttpEndpoint, asked_pause};
 use crate::notify::mail_token::{TokenRequest, Tokens};
 use crate::notify::receiver_secrets::Reader;
 use crate::notify::receivers::{HttpAddress, Url};
-use crate::secret_uses::requests::address_of;
+use crate::notify::secret_routes::address_of;
 
 /// Limit for one unpacked answer: about a million samples. A range with more is read in parts.
 const ANSWER_BYTES_MAX: usize = 32 << 20;

@@ -6,10 +6,10 @@ use probity_proto::secret_uses::{
 use probity_proto::v1::receiver_auth::Auth;
 use probity_proto::v1::{DataSourceSpec, EmailReceiver, EmailTls};
 
-use crate::notify::receivers::{HttpAddress, Key, Url};
+use super::receivers::{HttpAddress, Key, Url};
 
 /// The route to a URL as the HTTP client reads it.
-pub(crate) fn route_to(url: &str, trust: Option<Setting>) -> Route {
+fn route_to(url: &str, trust: Option<Setting>) -> Route {
     let origin = reqwest::Url::parse(url).map(|url| url.origin().ascii_serialization());
     Route::to_url(&origin.unwrap_or_default(), trust)
 }
