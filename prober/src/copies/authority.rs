@@ -40,7 +40,10 @@ impl Authority {
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
         params.distinguished_name.push(DnType::CommonName, "Probity drill authority");
-        let issuer = CertifiedIssuer::self_signed(params, KeyPair::generate()?)?;
+        let issuer = CertifiedIssuer::self_signed(
+            params,
+            KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?,
+        )?;
         Ok(Authority { pem: issuer.pem(), issuer, servers: Cache::new(CERTIFICATES_MAX) })
     }
 
@@ -63,7 +66,7 @@ impl Authority {
         let mut params = CertificateParams::new([name.clone()])?;
         params.distinguished_name.push(DnType::CommonName, "Probity drill");
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
-        let key = KeyPair::generate()?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         let certificate = match wanted {
             Valid(_) => params.signed_by(&key, &self.issuer)?,
             Expired(_) => {

@@ -90,7 +90,7 @@ async fn trust_name_and_validity_are_verified() {
     let other = start_https_server(authority.acceptor("other.test", &[])).await;
     assert_reason(&probe(&watch_spec(other, &ca, "")).await, Reason::TlsNameMismatch);
     assert_reason(&probe(&watch_spec(other, &ca, "serverName: other.test")).await, Reason::Good);
-    let key = rcgen::KeyPair::generate().expect("a key");
+    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).expect("a key");
     let own = rcgen::CertificateParams::new(vec!["shop.test".to_owned()])
         .expect("a name")
         .self_signed(&key)

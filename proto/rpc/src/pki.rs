@@ -79,7 +79,7 @@ pub struct KeyRequest {
 
 /// Creates a key (P-256) and its signing request.
 pub fn request(name: &str) -> Result<KeyRequest, PkiError> {
-    let key = KeyPair::generate()?;
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
     let mut params = CertificateParams::default();
     params.distinguished_name.push(DnType::CommonName, name);
     let csr_pem = params.serialize_request(&key)?.pem()?;
@@ -216,7 +216,7 @@ fn permits_prober_host(authority: &X509Certificate<'_>) -> bool {
 impl Authority {
     /// Creates a root. Returns its certificate and key as PEM.
     pub fn root(lifetime: Duration) -> Result<(String, String), PkiError> {
-        let key = KeyPair::generate()?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         let mut params = CertificateParams::default();
         params.distinguished_name.push(
             DnType::CommonName,

@@ -41,7 +41,9 @@ pub(crate) fn nginx(dir: &Path, addresses: &[String], port: u16) -> std::io::Res
 
 /// Starts nginx with TLS on loopback. Also returns its self-signed certificate for `name`.
 pub(crate) fn secure_nginx(dir: &Path, name: &str, port: u16) -> Result<(Process, String), Error> {
-    let made = rcgen::generate_simple_self_signed([name.to_owned()])?;
+    let signing_key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
+    let cert = rcgen::CertificateParams::new([name.to_owned()])?.self_signed(&signing_key)?;
+    let made = rcgen::CertifiedKey { cert, signing_key };
     std::fs::write(dir.join("web.pem"), made.cert.pem() + &made.signing_key.serialize_pem())?;
     let listen = format!(
         "listen 127.0.0.1:{port} ssl; ssl_certificate web.pem; ssl_certificate_key web.pem;"

@@ -64,7 +64,7 @@ fn bad_server(
     let now = rcgen::date_time_ymd(1970, 1, 1) + UNIX_EPOCH.elapsed().unwrap_or_default();
     params.not_before = now - 2 * DAY;
     params.not_after = if fault == TlsFault::Expired { now - DAY } else { now + DAY };
-    let key = KeyPair::generate().map_err(Error::other)?;
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(Error::other)?;
     let made = match authority {
         Some(authority) => params.signed_by(&key, authority),
         None => params.self_signed(&key),

@@ -320,3 +320,13 @@ fn certificate_carries_its_revocation_id() {
         assert_eq!(read.grants, asked.grants);
     }
 }
+
+#[test]
+fn new_keys_use_the_curve_p256() {
+    let (_, root_key) = Authority::root(LIFETIME_MAX).expect("a root");
+    for pem in [root_key, request("a").expect("a request").key_pem] {
+        let key = rcgen::KeyPair::from_pem(&pem).expect("a key");
+
+        assert_eq!(key.algorithm(), &rcgen::PKCS_ECDSA_P256_SHA256);
+    }
+}

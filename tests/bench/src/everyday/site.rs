@@ -63,8 +63,11 @@ fn write_certificates(dir: &Path) -> Result<PathBuf, Error> {
     let mut authority = CertificateParams::default();
     authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     authority.distinguished_name.push(DnType::CommonName, "Benchmark authority");
-    let authority = CertifiedIssuer::self_signed(authority, KeyPair::generate()?)?;
-    let key = KeyPair::generate()?;
+    let authority = CertifiedIssuer::self_signed(
+        authority,
+        KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?,
+    )?;
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
     let own = CertificateParams::new([HOST.to_owned()])?.signed_by(&key, &authority)?;
     std::fs::write(dir.join("web.pem"), own.pem() + &key.serialize_pem())?;
     let file = dir.join("authority.pem");
