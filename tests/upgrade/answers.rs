@@ -130,6 +130,20 @@ fn join_split_outage(probe: &mut Value) -> Option<()> {
     Some(())
 }
 
+/// Keeps only the details of each prober's latest run, and of its latest bad run. Releases up to
+/// 0.5.0 kept those of more good runs, which the replay of their logs drops a few runs earlier.
+fn keep_latest_details(value: &mut Value) {
+    if let Some(details) = list_at(value, "/details") {
+        let bad = details.iter().rfind(|run| run["reason"] != "good");
+        *details = bad.into_iter().chain(details.last()).cloned().collect();
+    }
+    match value {
+        Value::Object(fields) => fields.values_mut().for_each(keep_latest_details),
+        Value::Array(items) => items.iter_mut().for_each(keep_latest_details),
+        _ => {}
+    }
+}
+
 fn list_at<'a>(value: &'a mut Value, pointer: &str) -> Option<&'a mut Vec<Value>> {
     value.pointer_mut(pointer)?.as_array_mut()
 }
@@ -149,6 +163,11 @@ pub(crate) fn compare(commit: &str, capture: &str) {
             }
         }
     }
+    let version = fixture.answers["status?stale=true"]["cluster"]["version"].as_u64();
+    let drops_details = capture == "member-killed" && version < Some(6);
+    if drops_details {
+        keep_latest_details(&mut fixture.answers);
+    }
     let answers = fixture.answers.as_object().expect("answers by their paths");
     let index = answers["status?stale=true"]["asOf"]["index"].as_u64().expect("an index");
     // The first start migrates the directory, and the second one reads the result.
@@ -161,7 +180,10 @@ pub(crate) fn compare(commit: &str, capture: &str) {
 
         let mut found = Vec::new();
         for (path, old) in answers {
-            let new = wait_for(path, || read(&fixture, path));
+            let mut new = wait_for(path, || read(&fixture, path));
+            if drops_details {
+                keep_latest_details(&mut new);
+            }
             found.extend(differences(commit, path.split('?').next().unwrap_or(path), old, &new));
         }
 
