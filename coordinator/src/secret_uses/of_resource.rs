@@ -39,7 +39,7 @@ pub(super) async fn list(node: &Node, secrets: &Secrets, resource: &Resource) ->
         Some(Spec::Slo(slo)) => {
             let mut all = slo.indicator.as_deref().map(of_indicator).unwrap_or_default();
             for objective in &slo.objectives {
-                all.extend(objective.indicator.iter().flat_map(|own| of_indicator(own)));
+                all.extend(objective.indicator.iter().flat_map(of_indicator));
             }
             all
         }

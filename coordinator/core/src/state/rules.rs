@@ -53,9 +53,9 @@ rules! {
     /// A probe's written quorum and secrets come from typed fields. The commands of releases up to
     /// 0.5.0 lack them, so without `checks/older_documents.rs` a written quorum would be lost.
     TypedSettings = 6;
-    /// Only a failed self-check replaces a prober. Checks keep their zones after an edit, prefer the
-    /// oldest zone, and check a Service in one cluster. As with `Zones`, other assignments would
-    /// cost the runs of an older log.
+    /// Only a failed self-check replaces a prober. Checks keep their zones after an edit, prefer
+    /// the oldest zone, and check a Service in one cluster. As with `Zones`, other assignments
+    /// would cost the runs of an older log.
     Placement = 6;
     /// `verdict: up` awaits the runs after the undo. Without `gameday/judge/older_stores.rs`, a
     /// finished game day would be open again, and lose its result.
