@@ -3,14 +3,12 @@
 //!
 //! The core would revoke such a text as an unknown name, and the credential would stay valid. The
 //! command uses this module for older servers, and the leader for older commands. The names of
-//! another authority can have spaces, so a label before a space counts only before an id or digits.
+//! another authority can have spaces, so a label before a space counts only before digits.
 
-use probity_core::token_text::REDACTED;
+use probity_core::token_text::{REDACTED, find_quoted_id};
 
 const SERIAL: &str = "serial";
 const NAME: &str = "name";
-/// The id of a token is `t-` and this many hexadecimal digits.
-const ID_DIGITS: usize = 8;
 
 /// Returns the `what` and the `kind` of a request without the label of a printed form. A text with
 /// the kind `name` stays as it is, and no other given kind changes.
@@ -20,7 +18,8 @@ pub fn normalize(what: &str, kind: &str) -> (String, String) {
     }
     let text = unquote(what);
     let text = text.strip_suffix(REDACTED).and_then(|id| id.strip_suffix('.')).unwrap_or(text);
-    let (what, implied) = remove_label(text).unwrap_or_else(|| (text.to_owned(), ""));
+    let found = remove_label(text).or_else(|| Some((find_quoted_id(text)?, "")));
+    let (what, implied) = found.unwrap_or_else(|| (text.to_owned(), ""));
     (what, if kind.is_empty() { implied } else { kind }.to_owned())
 }
 
@@ -30,10 +29,6 @@ fn remove_label(text: &str) -> Option<(String, &'static str)> {
     let is_sentence = text[label.len()..].starts_with(' ');
     let value = unquote(rest);
     match unquote(label).to_ascii_lowercase().trim_end_matches('s') {
-        "token" | "invitation" => {
-            let id = value.to_ascii_lowercase();
-            is_token_id(&id).then_some((id, ""))
-        }
         "serial" if is_sentence => {
             // `openssl x509 -text` prints "Serial Number:".
             let digits = value.strip_prefix("Number:").map(str::trim);
@@ -64,12 +59,6 @@ fn is_hexadecimal(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_hexdigit() || byte == b':')
 }
 
-/// The coordinator's token of a `cluster grow` line has the suffix `-c`.
-fn is_token_id(text: &str) -> bool {
-    let digits = text.strip_suffix("-c").unwrap_or(text).strip_prefix("t-");
-    digits.is_some_and(|digits| digits.len() == ID_DIGITS && is_hexadecimal(digits))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -84,6 +73,9 @@ mod tests {
             ("token t-1a2b3c4d", id, ""),
             ("token \"t-1a2b3c4d\"", id, ""),
             ("invitation t-1a2b3c4d", id, ""),
+            ("token t-1a2b3c4d for anna (operator), valid until 2027-04-04T16:37:39Z", id, ""),
+            ("t-1a2b3c4d  login  anna  operator", id, ""),
+            ("`t-1a2b3c4d`.", id, ""),
             ("t-1a2b3c4d.[redacted]", id, ""),
             ("Token/t-1a2b3c4d-c", "t-1a2b3c4d-c", ""),
             ("serial=5F0C", "5F0C", SERIAL),
@@ -107,7 +99,15 @@ mod tests {
 
     #[test]
     fn names_and_given_kinds_stay() {
-        for name in ["T-12345678", "Token Service", "Member Services", "ci/deploy", "CA:FE", ""] {
+        for name in [
+            "T-12345678",
+            "t-12345678.example.com",
+            "Token Service",
+            "Member Services",
+            "ci/deploy",
+            "CA:FE",
+            "",
+        ] {
             assert_eq!(normalize(name, ""), (name.to_owned(), String::new()));
         }
         assert_eq!(normalize("serial=5f", NAME).0, "serial=5f");

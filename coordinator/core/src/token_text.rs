@@ -120,3 +120,19 @@ fn has_secret(text: &str) -> bool {
         part.len() >= FRAGMENT_BYTES_MIN && upper.min(lower) >= LETTERS_OF_EACH_CASE_MIN
     })
 }
+
+/// Returns the id of a token that stands in other text, such as `Token/ID` or a row of a table.
+/// `None` unless there is exactly one. A host name such as `t-1a2b3c4d.example.com` is not an id.
+pub fn find_quoted_id(text: &str) -> Option<String> {
+    let text = text.to_ascii_lowercase();
+    let words = text.split(|c: char| !c.is_ascii_alphanumeric() && !"-_.@".contains(c));
+    let is_id = |word: &&str| {
+        // The coordinator's token of a `cluster grow` line has a suffix.
+        let digits = word.strip_suffix("-c").unwrap_or(word).strip_prefix(ID_PREFIX);
+        digits
+            .is_some_and(|d| d.len() == ID_DIGITS && d.bytes().all(|byte| byte.is_ascii_hexdigit()))
+    };
+    let mut ids = words.map(|word| word.trim_end_matches('.')).filter(is_id);
+    let id = ids.next().filter(|id| *id != text)?;
+    ids.all(|other| other == id).then(|| id.to_owned())
+}

@@ -151,6 +151,20 @@ fn upgrade_completes_revocations_that_were_taken_for_names() {
 }
 
 #[test]
+fn upgrade_revokes_an_id_only_if_it_is_a_word_of_the_revoked_name() {
+    for (text, is_revoked) in
+        [(format!("token {ID} for b"), true), (format!("{ID}.example.com"), false)]
+    {
+        let mut world = with_grow_line(6);
+        world.apply(revocation(&text, ""));
+
+        upgrade(&mut world);
+
+        assert_eq!(revoked_ids(&world).contains(&ID), is_revoked, "{text}");
+    }
+}
+
+#[test]
 fn upgrade_redacts_unknown_tokens_and_stored_errors() {
     for kind in ["name", "invitation"] {
         let mut world = with_grow_line(5);

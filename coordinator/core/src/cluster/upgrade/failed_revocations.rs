@@ -2,8 +2,8 @@
 //!
 //! Up to 0.5.0, `ca revoke` stored a pasted token as a name. The token stayed valid, and viewers
 //! could read its secret in the audit log. The command also revoked only one of the two tokens of a
-//! `cluster grow` line. Up to 0.6.0, it stored `Token/ID` and `serial=HEX` as names too. Any older
-//! store or backup can hold such records.
+//! `cluster grow` line. Up to 0.6.0, it took `serial=HEX`, and an id in other text, for names too.
+//! Any older store or backup can hold such records.
 
 use std::collections::BTreeSet;
 
@@ -35,8 +35,8 @@ pub(super) fn complete(state: &mut State) {
 /// Revokes the token or the certificate that a revoked name stands for.
 fn complete_misread(state: &mut State, misread: RevocationRecord) {
     let subject = misread.subject.to_ascii_lowercase();
-    if let Some(id) = subject.strip_prefix("name/token/") {
-        return revoke(state, id, "`ca revoke` took its id for a name");
+    if let Some(id) = subject.strip_prefix("name/").and_then(token_text::find_quoted_id) {
+        return revoke(state, &id, "`ca revoke` took its id for a name");
     }
     // openssl prints whole bytes without leading zeros, as the cluster stores them.
     let Some(serial) = subject.strip_prefix("name/serial=") else { return };
