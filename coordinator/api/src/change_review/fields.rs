@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use probity_core::review::{Findings, Subject};
 use probity_proto::ResourceKind as Kind;
-use probity_proto::secret_refs::is_credential_name;
+use probity_proto::secret_refs::{is_credential, is_credential_name};
 use probity_proto::text::{printable, shorten};
 use serde_json::Value;
 
@@ -197,7 +197,21 @@ fn shown(kind: Kind, path: &str, value: Option<&Value>) -> String {
     {
         text = format!("{scheme}://{host}/...");
     }
-    shorten(&printable(&text), VALUE_CHARS_MAX)
+    shorten(&printable(&hide_parameters(&text)), VALUE_CHARS_MAX)
+}
+
+/// Hides the credentials in the query of a URL, or in a body of the form `a=1&b=2`.
+fn hide_parameters(text: &str) -> String {
+    let hide = |part: &str| {
+        let pair = part.trim_end_matches(['?', '&']);
+        match pair.split_once('=') {
+            Some((name, value)) if is_credential(name, value) => {
+                format!("{name}=(hidden){}", &part[pair.len()..])
+            }
+            Some(_) | None => part.to_owned(),
+        }
+    };
+    text.split_inclusive(['?', '&']).map(hide).collect()
 }
 
 /// A review is often posted in public, so it hides such a value. Of Probity's own fields only the
@@ -291,6 +305,15 @@ mod tests {
         ] {
             assert_eq!(shown(Kind::Probe, path, Some(&value)) == "(hidden)", is_hidden, "{path}");
         }
+    }
+
+    #[test]
+    fn credential_in_a_query_is_hidden() {
+        let url = json!("https://auth.test/a?keyword=shoes&token=k1&page=2");
+
+        let text = shown(Kind::Probe, "spec.target", Some(&url));
+
+        assert_eq!(text, "https://auth.test/a?keyword=shoes&token=(hidden)&page=2");
     }
 
     #[test]
