@@ -71,7 +71,7 @@ pub(crate) fn markdown(reply: &ApplyReply, review: Option<&ChangeReview>) -> Str
 /// Keeps simple spans of code. All else stays text, and mentions no user.
 fn inline(text: &str) -> String {
     let is_paired = text.matches('`').count().is_multiple_of(2);
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || " -_.:/".contains(c);
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || " -_.:/#!=*".contains(c);
     let part = |(place, part): (usize, &str)| {
         if is_paired && place % 2 == 1 && !part.is_empty() && part.chars().all(is_plain) {
             format!("`{part}`")
@@ -89,5 +89,6 @@ mod tests {
     #[test]
     fn text_of_users_is_no_markup() {
         assert_eq!(inline("`downFor` a|<b> `|` @x"), r"`downFor` a\|\<b\> \| @&#8203;x");
+        assert_eq!(inline("add `#!route *.a:1 ca=b`."), "add `#!route *.a:1 ca=b`.");
     }
 }
