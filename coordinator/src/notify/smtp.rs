@@ -233,6 +233,7 @@ fn failure(error: lettre::transport::smtp::Error) -> Failure {
     let source = std::error::Error::source(&error).map(ToString::to_string);
     let detail = source.unwrap_or_else(|| error.to_string());
     let text = match status {
+        0 if error.is_response() => return unusable(format!("invalid SMTP response ({detail})")),
         0 => return unusable(detail),
         status => format!("the mail server returned {status} {detail}"),
     };
@@ -348,6 +349,12 @@ mod tests {
             let error = check_server(greeting).await;
             assert!(error.contains("its responses exceed"), "{error}");
         }
+    }
+
+    #[tokio::test]
+    async fn malformed_response_is_named() {
+        let error = check_server("OK\r\n".to_owned()).await;
+        assert!(error.contains("invalid SMTP response"), "{error}");
     }
 
     #[tokio::test]
