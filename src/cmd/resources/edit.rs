@@ -27,6 +27,7 @@ use crate::client::names::Name;
 use crate::cmd::access::ca;
 use crate::cmd::chaos::gameday::confirm;
 use crate::cmd::shared::{apply, files};
+use crate::cmd::up::newer_changes::wait_for_reload;
 use crate::render::output::{invoked, print_err, print_error, yaml_text};
 use crate::render::review_report;
 use crate::{Fail, Outcome};
@@ -292,7 +293,10 @@ impl Edit {
         let reply = apply::send(api, request).await?;
         apply::accepted(&reply)?;
         match staged {
-            Some(staged) => print_error(staged.commit()?),
+            Some(staged) => {
+                print_error(staged.commit()?);
+                wait_for_reload().await;
+            }
             None => print_err!("note: no file was changed; if one has this resource, edit it too"),
         }
         Ok(reply)

@@ -24,6 +24,7 @@ use probity_resources::{Parsed, current_form, owned_slo};
 use serde::{Deserialize, Serialize};
 
 use crate::Fail;
+use crate::client::local_up::LocalFiles;
 use crate::cmd::access::ca;
 use crate::cmd::probes::add;
 use crate::render::output::print_err;
@@ -212,6 +213,14 @@ pub(crate) fn keep_after_restore(data_dir: &Path, old_id: &str, new_id: &str) ->
 pub(crate) fn applied_cluster(data_dir: &Path) -> Option<String> {
     let text = std::fs::read_to_string(data_dir.join(FILE)).ok()?;
     Some(serde_json::from_str::<Hashes>(&text).ok()?.cluster)
+}
+
+/// Waits until `up` has read its files. Its reload would undo a change by the next command.
+pub(crate) async fn wait_for_reload() {
+    let Some(data_dir) = LocalFiles::find().and_then(|up| up.data_dir) else { return };
+    if let Err(fail) = add::requests::send(&data_dir, &[]).await {
+        print_err!("warning: {}", fail.message);
+    }
 }
 
 /// Names the first resources, each with its file.

@@ -113,6 +113,21 @@ fn edit_changes_the_file_and_the_store_or_neither() {
 }
 
 #[test]
+fn reload_after_an_edit_does_not_undo_the_next_command() {
+    let up = Up::new();
+    let site = Recorder::start();
+    let _server = start_plain(&up);
+    run_line(&up, &format!("add http://{} --name shop", site.address), 0);
+    assert_eq!(edit(&up, &["shop", "--yes"], "s/30s/20s/"), None);
+
+    run_line(&up, "delete shop", 0);
+
+    // `add` returns after a reload.
+    run_line(&up, &format!("add http://{}/cart --name cart", site.address), 0);
+    run_line(&up, "get probe shop", 1);
+}
+
+#[test]
 fn edit_changes_a_resource_without_a_file() {
     let up = Up::new();
     let _server = start_plain(&up);

@@ -2,7 +2,8 @@
 //!
 //! A plain `up` does not restore a deleted resource while its file is unchanged. So `add` leaves a
 //! request with the names in the data directory, and `up` writes the result into that file. A
-//! stopped `up` finds the request at its next start.
+//! stopped `up` finds the request at its next start. `edit` sends a request without names, to wait
+//! for a reload.
 
 use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt;
@@ -70,7 +71,7 @@ pub(crate) fn leave(data_dir: &Path, names: &[String]) {
 }
 
 /// Waits until the running `up` has the resources.
-pub(super) async fn send(data_dir: &Path, names: &[String]) -> Result<(), Fail> {
+pub(crate) async fn send(data_dir: &Path, names: &[String]) -> Result<(), Fail> {
     let path = create(data_dir, names)?;
     let began = Instant::now();
     while began.elapsed() < TIMEOUT {
