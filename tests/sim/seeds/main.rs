@@ -202,6 +202,7 @@ fn faults_with_rare_coincidences_break_no_rule() {
         3_452_183_435, // A former prober's good runs are newer than all reported bad ones.
         4_253_232_178, // A prober with a wrong clock runs slots that its lost spool had missed.
         4_253_232_324, // A relapse lasts, and gets its own message on the page that covered it.
+        3_875_761_806, // A prober restarts, and repeats its first slot with another result.
     ] {
         assert_no_violation(run, seed..seed + 1, "");
     }

@@ -55,8 +55,8 @@ fn has_run_near(runs: &[&Run], is_bad: bool, at_us: i64) -> bool {
 pub(crate) struct Truth {
     /// The runs of each probe and target, in the order in which they began.
     runs: BTreeMap<(String, String), Vec<Run>>,
-    /// For each assignment and slot: whether its committed report says that the run was bad. A
-    /// prober that restarts can run a slot again, with another result.
+    /// For each assignment and slot: whether its first committed report says that the run was bad.
+    /// A prober that restarts can run a slot again, and that result does not count (R2).
     reported: BTreeMap<(u64, u64), bool>,
     /// The assignments and slots that were handed out while no fault was active, until they start.
     pub(crate) undisturbed: BTreeSet<(u64, u64)>,
@@ -107,8 +107,9 @@ impl Truth {
                 let (class, end) =
                     (from_number(outcome.reason).class(), first + u64::from(outcome.count));
                 if class != Class::Missed {
-                    let slots = (first..end).map(|n| ((row.assignment, n), class == Class::Bad));
-                    self.reported.extend(slots);
+                    for n in first..end {
+                        self.reported.entry((row.assignment, n)).or_insert(class == Class::Bad);
+                    }
                 }
                 first = end;
             }
