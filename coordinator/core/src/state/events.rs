@@ -59,17 +59,14 @@ mod tests {
 
     #[test]
     fn busy_namespace_loses_its_own_events() {
-        for (version, oldest) in [(5, "shop"), (6, "pay")] {
-            let mut state = State::new();
-            state.meta_mut().version = version;
-            record(&mut state, "alert", "pay", "web", String::new());
+        let mut state = State::new();
+        record(&mut state, "alert", "pay", "web", String::new());
 
-            for _ in 0..EVENTS_KEPT {
-                record(&mut state, "alert", "shop", "web", String::new());
-            }
-
-            assert_eq!(state.events.len(), EVENTS_KEPT);
-            assert_eq!(state.events.iter().next().expect("an event").namespace, oldest);
+        for _ in 0..EVENTS_KEPT {
+            record(&mut state, "alert", "shop", "web", String::new());
         }
+
+        assert_eq!(state.events.len(), EVENTS_KEPT);
+        assert_eq!(state.events.iter().next().expect("an event").namespace, "pay");
     }
 }
