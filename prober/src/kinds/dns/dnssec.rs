@@ -31,6 +31,9 @@ use crate::run::{Attempt, Failure};
 
 /// Receive buffer for UDP answers, which contain large signatures and keys.
 const DATAGRAM_BYTES: usize = 4_096;
+/// The validator calls itself twice for each delegation, so this allows nine of them. A zone can
+/// make it loop up to the limit, and its default of 26 overflows the stack of an unoptimised build.
+const DEPTH_MAX: usize = 20;
 
 /// Sends the validator's queries to one server, over the transport of the run. Each query uses a
 /// new connection.
@@ -157,8 +160,9 @@ async fn weakest_record(
     handle: &DnssecDnsHandle<Querier>,
     question: Query,
 ) -> Result<(Proof, String), Failure> {
-    let response = match handle.lookup(question.clone(), DnsRequestOptions::default()).next().await
-    {
+    let mut options = DnsRequestOptions::default();
+    options.max_request_depth = DEPTH_MAX;
+    let response = match handle.lookup(question.clone(), options).next().await {
         Some(Ok(response))
             if links::is_nsec_wildcard(&question, &response)
                 && !links::is_proven_wildcard(&question, &response) =>
