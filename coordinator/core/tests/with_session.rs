@@ -8,6 +8,7 @@
 
 mod disk;
 mod expected;
+mod restores;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};

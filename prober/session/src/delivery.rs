@@ -159,7 +159,10 @@ impl Session {
         }
         let unsent_from = self.delivery.numbers.unsent_from.take();
         let last_shared = unsent_from.map_or(known.1, |from| from - 1);
-        self.spool.on_ack(ack.sequence.min(last_shared));
+        // This number says that the spool was replaced, and not which of its rows are committed.
+        if ack.sequence != u64::MAX {
+            self.spool.on_ack(ack.sequence.min(last_shared));
+        }
         if first && !(known.0..=known.1).contains(&ack.sequence) {
             self.leave_old_spool();
             return Some(OldCopy {
