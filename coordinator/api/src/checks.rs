@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use probity_api as wire;
 use probity_core::account::AccountView;
-use probity_core::alerting::outage::{self, Outage};
+use probity_core::alerting::outage::{self, Outage, Story};
 use probity_core::checks::{details, prober_state};
 use probity_core::verdict::{self, Finding};
 use probity_core::{State, account, assign, discovery, pair_key, placement, push};
@@ -28,8 +28,8 @@ pub(crate) struct ProbeSum {
     probers: BTreeSet<String>,
     /// The worst verdict among the checks, and the time when that verdict began.
     worst: Option<(Verdict, i64)>,
-    /// The outages of the checks that are down, joined.
-    outage: Option<Outage>,
+    /// What happened to the checks that are down.
+    story: Story,
     account: AccountView,
     /// The newest run by any prober whose runs count.
     newest: Option<Newest>,
@@ -69,7 +69,7 @@ impl ProbeSum {
             checks: 0,
             probers: BTreeSet::new(),
             worst: None,
-            outage: None,
+            story: Story::default(),
             account: AccountView::default(),
             newest: None,
             nobody: None,
@@ -110,11 +110,8 @@ impl ProbeSum {
         }
         let own = (c.verdict(), c.verdict_since_us);
         self.worst = self.worst.into_iter().chain([own]).max_by_key(severity);
-        if let Some(own) = outage_of(state, c) {
-            self.outage = Some(self.outage.map_or(own, |all| Outage {
-                bad_runs: all.bad_runs + own.bad_runs,
-                ..all.join(own)
-            }));
+        if c.verdict() == Verdict::Down {
+            self.story.add(outage::of_down(state, &c.check).unwrap_or_default());
         }
         account::add_check(state, &c.check, t, &mut self.account);
         for v in state.voters.prefix(&probity_core::pair_prefix(&c.check)) {
@@ -145,7 +142,7 @@ impl ProbeSum {
             target,
             verdict: verdict(self.worst.map_or(Verdict::Unknown, |(worst, _)| worst)),
             since: self.worst.and_then(|(_, since)| time(since)),
-            outage: self.outage.map(evidence::outage),
+            outage: self.story.outage().map(evidence::outage),
             runs: runs(&self.account.finish()),
             last_reason: last.map(|n| n.reason.into()),
             last_duration_seconds: last.map(|n| seconds_u(n.duration_us)).filter(|s| *s > 0.0),

@@ -1,9 +1,12 @@
 //! Converts the evaluator's output for one check to the types of the read API.
 
+use std::ops::Range;
+
 use probity_api as wire;
 use probity_core::State;
-use probity_core::checks::timeline::{self, Origin, Outcome, Period, Run, ZoneRuns};
+use probity_core::checks::timeline::{self, Origin, Outcome, Run, ZoneRuns};
 use probity_core::checks::zones::view::{self, ZoneView};
+use probity_core::history::{self, DownTimes};
 use probity_core::verdict::{self, Explanation, Unit};
 use probity_proto::v1::CheckRecord;
 
@@ -23,25 +26,27 @@ pub(crate) fn summary(state: &State, check: &CheckRecord) -> wire::Evaluation {
 /// Adds the runs and failing periods, which are several times larger than the rest of a check.
 pub(crate) fn with_runs(state: &State, check: &CheckRecord) -> wire::Evaluation {
     let views = view::of_check(state, check);
-    let zones = timeline::of_zones(state, check).into_iter().map(|runs| zone(runs, &views));
+    let down = history::down_times(state, check);
+    let zones = timeline::of_zones(state, check).into_iter().map(|runs| zone(runs, &views, &down));
     wire::Evaluation {
-        failing_periods: Some(timeline::of_check(state, check).into_iter().map(period).collect()),
+        failing_periods: Some(down.check.iter().map(period).collect()),
         zones: Some(zones.collect()),
         ..summary(state, check)
     }
 }
 
-fn zone(zone: ZoneRuns<'_>, views: &[ZoneView<'_>]) -> wire::ZoneTimeline {
+fn zone(zone: ZoneRuns<'_>, views: &[ZoneView<'_>], down: &DownTimes) -> wire::ZoneTimeline {
     wire::ZoneTimeline {
         zone: zone.zone.to_owned(),
         condition: views.iter().find(|v| v.zone == zone.zone).map(|v| cell(v).condition),
         runs: zone.runs.into_iter().map(run).collect(),
-        failing_periods: zone.failing_periods.into_iter().map(period).collect(),
+        failing_periods: down.zones.get(zone.zone).into_iter().flatten().map(period).collect(),
     }
 }
 
-fn period(period: Period) -> wire::FailingPeriod {
-    wire::FailingPeriod { start: timestamp(period.start_us), end: period.end_us.map(timestamp) }
+fn period(time_us: &Range<i64>) -> wire::FailingPeriod {
+    let end = (time_us.end != i64::MAX).then(|| timestamp(time_us.end));
+    wire::FailingPeriod { start: timestamp(time_us.start), end }
 }
 
 fn run((prober, run): (&str, Run)) -> wire::RecentRun {

@@ -1,9 +1,8 @@
 //! Converts the source, outage, words and timeline of an episode to the objects of the read API.
 
 use probity_api as wire;
-use probity_core::State;
 use probity_core::alerting::HasSource;
-use probity_core::alerting::outage::{self, Outage, Status};
+use probity_core::alerting::outage::{Outage, Status};
 use probity_core::alerting::words::{Fact, FactKind, Words};
 use probity_proto::v1::alert_evidence::Problem;
 use probity_proto::v1::{
@@ -41,27 +40,6 @@ pub(crate) fn counts_runs(episode: &EpisodeRecord) -> bool {
     burn.unit() == CountUnit::Runs && !burn.probe.is_empty()
 }
 
-/// Makes sure that `bad_runs` of an outage has only runs. The outage was made of `all` episodes,
-/// and is about those in `own`.
-pub(crate) fn in_runs(
-    state: &State,
-    whole: Outage,
-    all: &[&EpisodeRecord],
-    own: &[&EpisodeRecord],
-) -> Outage {
-    if all.iter().all(|episode| counts_runs(episode)) {
-        return whole;
-    }
-    let of_runs = own.iter().filter(|episode| episode.continued_in == 0 && counts_runs(episode));
-    let periods = of_runs.flat_map(|episode| outage::periods(state, episode)).collect();
-    Outage { bad_runs: outage::total(periods).map_or(0, |runs| runs.bad_runs), ..whole }
-}
-
-/// The outage of one episode.
-pub(crate) fn outage_of(episode: &EpisodeRecord, own: Outage) -> wire::Outage {
-    outage(Outage { bad_runs: if counts_runs(episode) { own.bad_runs } else { 0 }, ..own })
-}
-
 pub(crate) fn outage(outage: Outage) -> wire::Outage {
     let (state, recovered_at) = match outage.status {
         Status::Failing => (wire::OutageState::Failing, None),
@@ -81,6 +59,8 @@ pub(crate) fn outage(outage: Outage) -> wire::Outage {
         relapses: outage.relapses,
         end_unseen: outage.has_unseen_end(),
         bad_runs: outage.bad_runs,
+        good_runs: outage.good_runs,
+        good_runs_since: outage.good_runs_since,
     }
 }
 

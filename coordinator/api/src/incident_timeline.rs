@@ -37,12 +37,12 @@ pub(crate) fn of(state: &State, incident: &Incident<'_>) -> Vec<IncidentEvent> {
         true => ["the first run failed", "runs failed again", "runs"],
         false => ["the failures began", "the failures began again", "data"],
     };
-    for outage in incident.periods(state) {
+    for period in incident.periods(state) {
         let began = if entries.is_empty() { first } else { again };
-        entries.push(entry(outage.start_us, Kind::Began, began.to_owned()));
-        if let Some(good_us) = outage.good_us {
-            let length = duration(outage.length_us());
-            let text = match outage.is_end_seen {
+        entries.push(entry(period.start_us, Kind::Began, began.to_owned()));
+        if let Some(good_us) = period.good_us {
+            let length = duration(period.end_us().abs_diff(period.start_us));
+            let text = match period.is_end_seen {
                 true => format!("the failures ended after {length}"),
                 false => {
                     format!("{missing} went missing after {length} of failures, and came back good")

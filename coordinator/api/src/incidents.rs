@@ -57,15 +57,10 @@ fn object(state: &State, incident: &Incident<'_>, alerts_max: usize) -> Object<w
     let resolved_at_us = incident.resolved_at_us();
     let probes = probes(state, incident);
     let outages = if probes.len() > 1 { incident.probe_outages(state) } else { BTreeMap::new() };
-    let all = incident.episodes();
     let of_probe = |((namespace, name), outage): ((&str, &str), _)| {
-        let is_own =
-            |e: &&EpisodeRecord| e.namespace == namespace && news::probe_of(state, e) == Some(name);
-        let own: Vec<_> = all.iter().copied().filter(is_own).collect();
-        let outage = evidence::outage(evidence::in_runs(state, outage, all, &own));
-        (format!("{namespace}/{name}"), outage)
+        (format!("{namespace}/{name}"), evidence::outage(outage))
     };
-    let outage = incident.outage(state).map(|outage| evidence::in_runs(state, outage, all, all));
+    let outage = incident.outage(state);
     let [headline, display_headline] = headlines(state, incident, outages.keys().copied());
     named("Incident", &lead.namespace, &incident.number().to_string()).with(wire::Incident {
         number: incident.number(),
@@ -120,7 +115,7 @@ fn headlines<'a>(
 /// The alert whose words describe the incident: the leading one, unless others have outlasted it.
 fn speaker<'a>(state: &State, incident: &Incident<'a>) -> &'a EpisodeRecord {
     let open = incident.open().min_by_key(|e| {
-        let is_failing = outage::newest(state, e).is_some_and(|o| o.status == Status::Failing);
+        let is_failing = outage::of(state, e).is_some_and(|o| o.status == Status::Failing);
         (!is_failing, e.number != incident.lead().number, !e.labels.contains_key("probe"))
     });
     open.or_else(|| incident.current().next()).unwrap_or(incident.lead())

@@ -3,11 +3,11 @@
 //! handling an alert. All data comes from the probe's own namespace.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use probity_core::alerting::incidents::{self, Incident};
-use probity_core::alerting::outage::{self, Outage, Status};
-use probity_core::alerting::{AlertSource, HasSource, context, news, words};
+use probity_core::alerting::outage::{Outage, Status};
+use probity_core::alerting::{context, news, words};
 use probity_core::checks::details;
 use probity_core::{State, checks, maintenance, pair_prefix, resource_key, slo};
 use probity_pages::surroundings::{Event, EventKind, Surroundings};
@@ -113,8 +113,6 @@ fn incident(state: &State, incident: &Incident<'_>, probe: &str) -> Option<Event
     let own: Vec<_> = incident.own().filter(|e| news::probe_of(state, e) == Some(probe)).collect();
     let outage = incident.probe_outages(state).remove(&(own.first()?.namespace.as_str(), probe));
     let outage = outage.or_else(|| incident.outage(state));
-    let outage = outage.map(|outage| evidence::in_runs(state, outage, incident.episodes(), &own));
-    let outage = outage.map(|o| Outage { bad_runs: o.bad_runs.max(bad_runs(state, &own)), ..o });
     incident_event(state, incident, &own, outage)
 }
 
@@ -143,18 +141,6 @@ pub(crate) fn incident_event(
         acknowledged_at: incident.acknowledgement().map(|taken| timestamp(taken.at_us)),
         ..Event::default()
     })
-}
-
-/// Counts the bad runs behind the episodes of one probe. The episodes of a rule count different
-/// runs, such as those of each target. Different rules count the same runs again.
-fn bad_runs(state: &State, episodes: &[&EpisodeRecord]) -> u64 {
-    let mut by_rule: BTreeMap<(Option<&str>, &str), u64> = BTreeMap::new();
-    for episode in episodes.iter().filter(|e| e.continued_in == 0 && evidence::counts_runs(e)) {
-        let slo = if let AlertSource::Slo(name) = episode.source() { Some(name) } else { None };
-        let counted = outage::of(state, episode).map_or(0, |outage| outage.bad_runs);
-        *by_rule.entry((slo, &episode.rule)).or_default() += counted;
-    }
-    by_rule.into_values().max().unwrap_or(0)
 }
 
 /// Returns up to `EVENTS_MAX` running and past maintenance windows that pass the filter `wanted`.

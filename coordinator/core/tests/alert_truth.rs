@@ -115,7 +115,7 @@ fn burn_alert_that_still_fires_says_since_when_the_service_has_recovered() {
     let (words, since) = (said(&world, "page-6h"), moment(first_good, world.time_us));
     assert_eq!(
         words.annotations["summary"],
-        format!("shop has recovered: good since {since}, after a problem of 4 min")
+        format!("shop is recovering: no failure since {since}, after a problem of 4 min")
     );
     assert_eq!(fact(&words, FactKind::HowBad), "");
     assert_eq!(words.annotations.get("next_step"), None, "a rollback would not help now");
@@ -365,7 +365,7 @@ fn episode_of_an_older_release_keeps_its_texts_and_learns_of_the_recovery() {
     assert_eq!(down.source, Some(AlertSource::Probe { probe: "web", target: "" }.record()));
     assert_eq!((down.source().to_string(), down.timeline.len()), (down.slo.clone(), 1));
     run(&mut world, MINUTE, Reason::Good);
-    assert_eq!(said(&world, "page-6h").headline, "shop has recovered");
+    assert_eq!(said(&world, "page-6h").headline, "shop is recovering");
     assert_eq!(
         said(&world, "down").summary,
         "resolved after 3 min: when it fired: web is down (connect_refused)"

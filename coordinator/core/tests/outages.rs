@@ -377,7 +377,7 @@ fn regular_short_failures_are_no_recovery() {
         assert!(second < 30 || newest_summary(&on_call).contains("is failing"), "{second}");
     }
     on_call.run(20);
-    assert!(newest_summary(&on_call).contains("has recovered"));
+    assert!(newest_summary(&on_call).contains("is recovering"));
 }
 
 #[test]

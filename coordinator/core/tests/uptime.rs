@@ -131,7 +131,7 @@ fn extra_runs_date_the_outage_of_a_rare_probe() {
     site.world.report(WEB, "a", Reason::StatusMismatch);
     assert_eq!(site.sums(), Sums { watched: 200, down: 200, outages: vec![200] });
 
-    history::on_extra_run(&mut site.world.state, &a, first_us + 90 * S, Reason::Good);
+    history::on_extra_run(&mut site.world.state, &a, first_us + 90 * S, (Reason::Good, 0));
 
     assert_eq!(site.sums(), Sums { watched: 200, down: 90, outages: vec![90] });
 }
@@ -192,7 +192,7 @@ fn failed_run_of_a_daily_job_stands_until_its_next_run() {
     };
 
     for (reason, hours) in [(Reason::JobFailed, 25), (Reason::JobFailed, 2), (Reason::Good, 1)] {
-        history::on_extra_run(&mut site.world.state, &job, site.world.time_us, reason);
+        history::on_extra_run(&mut site.world.state, &job, site.world.time_us, (reason, 0));
         site.run(hours * 3_600, &[]);
     }
 

@@ -1,90 +1,268 @@
-//! The recent past of a check: the runs of each zone, and the periods in which it failed.
+//! Makes the periods in which a check failed from its runs. Whatever states the start, the length
+//! or the runs of a failure reads them here (rule R21).
 //!
-//! Periods come from the probers' failures and not from their series, because an outage can be
-//! longer than a series. Only the current state decides whether a period is still open.
+//! A period is the union of the failures of all zones, so it continues when a failure moves. Good
+//! runs end it, but a pause between scattered errors does not:
+//!
+//! | Runs (`x` bad, `_` missing) | Periods |
+//! |---|---|
+//! | `.xxxxx___xx..` | one: no run was good |
+//! | `.xxxxx.xxxx..` | one: a recovery takes two good runs |
+//! | `.xxxxx...x...` | two |
+//! | `.x...xx.....x` | one, scattered: up to eight good runs may lie between short failures |
+//!
+//! A period has no counts of its own. [`Timeline::count`] counts the time that a text names, so a
+//! count and its time cannot disagree.
 
-use crate::series::Run;
-use crate::zone::probers_needed;
+use std::collections::BTreeSet;
+use std::ops::Range;
 
-/// A time in which a prober, a zone or a check failed.
+use crate::failure;
+pub use crate::failure::{Extent, Failure, GAP_US_MAX, overlap, union};
+pub use crate::streak::{Streak, standing};
+
+/// This many good runs of a prober are a recovery from a failure that lasted.
+const RECOVERY_RUNS: u64 = 2;
+/// Scattered errors can pause for this many runs of a prober.
+const PAUSE_RUNS_MAX: u64 = 8;
+/// If the failing probers fall silent, good runs of any other end their failure after this long.
+const OVERDUE_US: i64 = 2 * 60 * 1_000_000;
+
+/// A time in which runs failed, from the first bad one until a recovery.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Period {
-    /// The time of the bad run that began it.
+    /// The first bad run.
     pub start_us: i64,
-    /// The time of the good run that ended it. `None` while it lasts.
-    pub end_us: Option<i64>,
+    /// The last bad run.
+    pub last_bad_us: i64,
+    /// The good run that ended the period. `None` while it lasts.
+    pub good_us: Option<i64>,
+    /// Whether that run followed at once. If runs are missing before it, the period may be longer.
+    pub is_end_seen: bool,
+    /// The interval of the runs.
+    pub interval_us: i64,
+    /// Whether good and bad runs alternated at its end.
+    pub is_scattered: bool,
 }
 
 impl Period {
-    fn contains(&self, at_us: i64) -> bool {
-        self.start_us <= at_us && self.end_us.is_none_or(|end_us| at_us < end_us)
+    /// The good run that ended the period, but at most one interval after the last bad one. If the
+    /// end was not seen: the last bad run.
+    pub fn end_us(&self) -> i64 {
+        let good_us = self.good_us.filter(|_| self.is_end_seen);
+        good_us.map_or(self.last_bad_us, |us| us.min(self.last_bad_us + self.interval_us))
     }
-}
 
-/// What one prober has observed.
-#[derive(Debug, Clone)]
-pub struct ProberTimeline {
-    /// When the prober got the check. `None` if it does not report, and so outvotes no other.
-    pub since_us: Option<i64>,
-    /// Its latest runs, oldest first.
-    pub runs: Vec<Run>,
-    /// Its failures that lasted for `downAfter` runs.
-    pub failures: Vec<Period>,
-}
-
-/// What the probers of one zone have observed together.
-#[derive(Debug, Clone)]
-pub struct ZoneTimeline {
-    /// The runs, oldest first, each with the position of its prober.
-    pub runs: Vec<(usize, Run)>,
-    /// When the zone failed, oldest first.
-    pub failing_periods: Vec<Period>,
-}
-
-impl ZoneTimeline {
-    /// Combines the probers of a zone. `failing_since_us` is set if the zone fails now.
-    pub fn of(probers: &[ProberTimeline], failing_since_us: Option<i64>) -> ZoneTimeline {
-        let mut runs = Vec::new();
-        for (position, prober) in probers.iter().enumerate() {
-            runs.extend(prober.runs.iter().map(|run| (position, *run)));
-        }
-        runs.sort_by_key(|(_, run)| run.at_us);
-        let failures = probers.iter().flat_map(|prober| &prober.failures);
-        let edges = failures.flat_map(|failure| [Some(failure.start_us), failure.end_us]);
-        let mut edges: Vec<i64> = edges.flatten().collect();
-        edges.sort_unstable();
-        let failing = edges.windows(2).filter(|pair| zone_fails(probers, pair[0]));
-        let ended = failing.filter(|pair| pair[0] < pair[1]).map(|pair| (pair[0], pair[1]));
-        ZoneTimeline { runs, failing_periods: failing_periods(ended, failing_since_us) }
-    }
-}
-
-fn zone_fails(probers: &[ProberTimeline], at_us: i64) -> bool {
-    let fails = |prober: &&ProberTimeline| prober.failures.iter().any(|f| f.contains(at_us));
-    let present = probers
-        .iter()
-        .filter(|prober| prober.since_us.is_some_and(|us| us <= at_us) || fails(prober));
-    probers.iter().filter(fails).count() >= probers_needed(present.count())
-}
-
-/// Joins the starts and ends of past failures, and the current one, into separate periods.
-pub fn failing_periods(
-    ended: impl IntoIterator<Item = (i64, i64)>,
-    failing_since_us: Option<i64>,
-) -> Vec<Period> {
-    let ended =
-        ended.into_iter().map(|(start_us, end_us)| Period { start_us, end_us: Some(end_us) });
-    let current = failing_since_us.map(|start_us| Period { start_us, end_us: None });
-    let mut parts: Vec<Period> = ended.chain(current).collect();
-    parts.sort_by_key(|part| part.start_us);
-    let mut joined: Vec<Period> = Vec::new();
-    for part in parts {
-        match joined.last_mut() {
-            Some(last) if last.end_us.is_none_or(|end_us| part.start_us <= end_us) => {
-                last.end_us = last.end_us.zip(part.end_us).map(|(a, b)| a.max(b));
+    /// Joins the periods, of any checks, that overlap or follow each other without a good run.
+    pub fn union(mut periods: Vec<Period>) -> Vec<Period> {
+        periods.sort_by_key(|period| period.start_us);
+        let mut joined: Vec<Period> = Vec::new();
+        for next in periods {
+            match joined.last_mut() {
+                Some(last) if next.start_us <= last.end_us() + last.interval_us => {
+                    let end = |period: &Period| (period.end_us(), period.good_us);
+                    *last = Period {
+                        start_us: last.start_us,
+                        ..std::cmp::max_by_key(*last, next, end)
+                    };
+                }
+                Some(_) | None => joined.push(next),
             }
-            Some(_) | None => joined.push(part),
+        }
+        joined
+    }
+}
+
+/// The runs in some time.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Counts {
+    /// Those that failed, or were too slow.
+    pub bad: u64,
+    /// The others.
+    pub good: u64,
+}
+
+/// The runs of one check, and the failures among them.
+#[derive(Debug, Clone)]
+pub struct Timeline {
+    streaks: Vec<Streak>,
+    failures: Vec<Failure>,
+    interval_us: i64,
+}
+
+impl Timeline {
+    /// Finds the failures among the runs.
+    pub fn of(streaks: Vec<Streak>) -> Timeline {
+        let interval_us = streaks.iter().map(|s| s.until_us - s.last_us).max().unwrap_or(0);
+        Timeline { failures: failure::find(&streaks, interval_us), streaks, interval_us }
+    }
+
+    /// The failures of all zones. Those of one zone are in order.
+    pub fn failures(&self) -> &[Failure] {
+        &self.failures
+    }
+
+    /// Leaves out the failures that only a minority of a zone's probers keeps seeing.
+    pub fn without_lone_probers(mut self) -> Timeline {
+        self.failures.retain(|failure| failure.extent != Extent::Prober);
+        self
+    }
+
+    /// The times in which at least this many zones failed as a whole, oldest first.
+    pub fn outages_of_zones(&self, zones: usize) -> Vec<Range<i64>> {
+        let whole = self.failures.iter().filter(|failure| failure.is_of_zone());
+        overlap(whole.map(|failure| (failure.time_us.clone(), 1)), zones as i64)
+    }
+
+    /// When the failure began that goes on at `at_us`. Failures that began before `earliest_us`
+    /// are problems of their own, and do not date it.
+    pub fn start_of(&self, at_us: i64, earliest_us: i64) -> i64 {
+        let recent = self.failures.iter().filter(|failure| failure.time_us.start >= earliest_us);
+        let times = union(recent.map(|failure| failure.time_us.clone()));
+        self.reach_back(&times, at_us)
+    }
+
+    /// Like [`Timeline::start_of`], for the time in which at least this many zones failed.
+    pub fn start_of_outage(&self, at_us: i64, zones: usize) -> i64 {
+        self.reach_back(&self.outages_of_zones(zones), at_us)
+    }
+
+    /// Each zone sees a change at its own moment, so a failure can move with one good run between.
+    fn reach_back(&self, times: &[Range<i64>], at_us: i64) -> i64 {
+        let has_zones = self.failures.iter().any(|failure| failure.zone != self.failures[0].zone);
+        let mut start_us = at_us;
+        for time in times.iter().rev() {
+            let pause = time.end..start_us;
+            let has_moved = || {
+                pause.end - pause.start < self.interval_us && self.good_runs(&pause) < RECOVERY_RUNS
+            };
+            if pause.is_empty() || has_zones && has_moved() {
+                start_us = start_us.min(time.start);
+            }
+        }
+        start_us
+    }
+
+    /// Whether a failure lies within an interval of `at_us`.
+    pub fn fails_near(&self, at_us: i64) -> bool {
+        let mut times = self.failures.iter().map(|failure| &failure.time_us);
+        times.any(|time| time.start <= at_us + self.interval_us && at_us < time.end)
+    }
+
+    /// The time of the latest run.
+    pub fn latest_run_us(&self) -> Option<i64> {
+        self.streaks.iter().map(|streak| streak.last_us).max()
+    }
+
+    /// Leaves out the failures before `start_us`.
+    pub fn since(mut self, start_us: i64) -> Timeline {
+        self.failures.retain(|failure| failure.time_us.end > start_us);
+        for failure in &mut self.failures {
+            failure.time_us.start = failure.time_us.start.max(start_us);
+        }
+        self
+    }
+
+    fn of_failing_zones(&self) -> impl Iterator<Item = &Streak> + Clone {
+        let zones = BTreeSet::from_iter(self.failures.iter().map(|failure| failure.zone));
+        self.streaks.iter().filter(move |streak| zones.contains(&streak.zone))
+    }
+
+    /// The runs in a time, of the zones that have a failure.
+    pub fn count(&self, time_us: &Range<i64>) -> Counts {
+        let mut counts = Counts::default();
+        for streak in self.of_failing_zones() {
+            let sum = if streak.is_bad { &mut counts.bad } else { &mut counts.good };
+            *sum += streak.runs_in(time_us);
+        }
+        counts
+    }
+
+    /// Whether a failure has no later result, and the results of other zones do not replace it.
+    pub fn is_ongoing(&self, failure: &Failure) -> bool {
+        let end_us = failure.time_us.end;
+        let has_worked_long =
+            |s: &Streak| !s.is_bad && s.last_us - s.first_us.max(end_us) > OVERDUE_US;
+        failure.is_open && !self.streaks.iter().any(has_worked_long)
+    }
+
+    /// Whether the errors of a period are scattered, and the next one is not overdue.
+    pub fn keeps_failing(&self, period: &Period) -> bool {
+        period.is_scattered && self.good_runs(&(period.last_bad_us..i64::MAX)) <= PAUSE_RUNS_MAX
+    }
+
+    /// The most good runs that one prober of a failing zone had in a time.
+    fn good_runs(&self, time_us: &Range<i64>) -> u64 {
+        self.most_of_one_prober(|streak| if streak.is_bad { 0 } else { streak.runs_in(time_us) })
+    }
+
+    fn most_of_one_prober(&self, count: impl Fn(&Streak) -> u64) -> u64 {
+        let mut sums = vec![0; self.streaks.iter().map(|s| s.prober + 1).max().unwrap_or(0)];
+        for streak in self.of_failing_zones() {
+            sums[streak.prober] += count(streak);
+        }
+        sums.into_iter().max().unwrap_or(0)
+    }
+
+    /// The periods, oldest first.
+    pub fn periods(&self) -> Vec<Period> {
+        let times = union(self.failures.iter().map(|failure| failure.time_us.clone()));
+        let lasting =
+            Vec::from_iter(self.streaks.iter().filter(|s| s.is_lasting(self.interval_us)));
+        let has_lasted_until = |at_us: i64| {
+            lasting.iter().any(|s| s.first_us < at_us && at_us <= s.last_us + 2 * self.interval_us)
+        };
+        let lasts_from = |at_us: i64| {
+            lasting.iter().any(|s| (at_us..at_us + self.interval_us).contains(&s.first_us))
+        };
+        let is_pause = |before: &Range<i64>, after: &Range<i64>| {
+            let good = self.good_runs(&(before.end..after.start));
+            good < RECOVERY_RUNS
+                || good <= PAUSE_RUNS_MAX
+                    && !has_lasted_until(before.end)
+                    && !lasts_from(after.start)
+        };
+        let mut periods = Vec::new();
+        for parts in times.chunk_by(is_pause) {
+            let time_us = parts[0].start..parts[parts.len() - 1].end;
+            let mut period = self.period(&time_us);
+            period.is_scattered &= !has_lasted_until(time_us.end);
+            periods.push(period);
+        }
+        periods
+    }
+
+    fn period(&self, time_us: &Range<i64>) -> Period {
+        let bad = self.of_failing_zones().filter(|streak| streak.is_bad);
+        let last_bad_us = bad.filter_map(|s| Some(s.before(time_us.end)?.last_us)).max();
+        let last_bad_us = last_bad_us.unwrap_or(time_us.start).max(time_us.start);
+        let own = || self.failures.iter().filter(|f| time_us.contains(&f.time_us.start));
+        let last = own().max_by_key(|failure| failure.time_us.end);
+        let good_us = last.and_then(|last| self.good_run_after(last));
+        let good_us = good_us.filter(|_| !own().any(|failure| self.is_ongoing(failure)));
+        let is_prompt = |good_us: i64| good_us - last_bad_us <= 2 * self.interval_us;
+        let begins_failure =
+            |s: &Streak| u64::from(s.is_bad && !s.continues && time_us.contains(&s.first_us));
+        Period {
+            start_us: time_us.start,
+            last_bad_us,
+            good_us,
+            is_end_seen: good_us.is_some_and(is_prompt) && last.is_some_and(|f| !f.is_open),
+            interval_us: self.interval_us,
+            is_scattered: self.most_of_one_prober(begins_failure) > 1
+                && self.count(&(time_us.start..last_bad_us)).good > 0,
         }
     }
-    joined
+
+    /// The first good run of a failure's zone after it, or of any zone if that one has none.
+    fn good_run_after(&self, failure: &Failure) -> Option<i64> {
+        let end_us = failure.time_us.end;
+        let good = self.streaks.iter().filter(|s| !s.is_bad);
+        let mut own = good.clone().filter(|s| s.zone == failure.zone && !failure.is_open);
+        if own.any(|s| (s.first_us - self.interval_us..s.until_us).contains(&end_us)) {
+            return Some(end_us);
+        }
+        let runs = good.filter_map(|s| Some((s.zone != failure.zone, s.first_run_from(end_us)?)));
+        runs.min().map(|(_, at_us)| at_us)
+    }
 }

@@ -1,39 +1,131 @@
-//! Combines the failures of probers into the failing periods of their zone.
+//! Makes periods from the runs of probers. Each character of a history is one run, 10 s after the
+//! previous one: `.` is good, `x` bad, and `_` missing.
 
-use probity_evaluator::timeline::{Period, ProberTimeline, ZoneTimeline};
+use probity_evaluator::timeline::{Counts, Extent, Period, Streak, Timeline, overlap};
 
-/// `x` is a time of failure. A failure at the end is still open.
-fn periods(history: &str) -> Vec<Period> {
-    let starts = history.match_indices(".x").map(|(at, _)| at + 1);
-    let period = |start: usize| Period {
-        start_us: start as i64,
-        end_us: history[start..].find('.').map(|length| (start + length) as i64),
-    };
-    starts.map(period).collect()
+const INTERVAL: i64 = 10_000_000;
+
+/// `|` separates zones, and a space their probers. Each prober runs a second after the previous.
+fn timeline(histories: &str) -> Timeline {
+    let zones = histories.split('|').enumerate();
+    let probers = zones.flat_map(|(zone, own)| own.split(' ').map(move |runs| (zone, runs)));
+    let mut streaks = Vec::new();
+    for (prober, (zone, history)) in probers.enumerate() {
+        let mut first_us = prober as i64 * 1_000_000;
+        for runs in history.as_bytes().chunk_by(|a, b| a == b) {
+            let until_us = first_us + runs.len() as i64 * INTERVAL;
+            if runs[0] != b'_' {
+                streaks.push(Streak {
+                    prober,
+                    zone,
+                    is_bad: runs[0] == b'x',
+                    is_confirmed: runs.len() > 1,
+                    continues: false,
+                    first_us,
+                    last_us: until_us - INTERVAL,
+                    until_us,
+                    runs: runs.len() as u64,
+                });
+            }
+            first_us = until_us;
+        }
+    }
+    Timeline::of(streaks)
 }
 
-/// `_` is a time before the prober got the check.
-fn prober(history: &str) -> ProberTimeline {
-    let since_us = Some(history.matches('_').count() as i64);
-    ProberTimeline { since_us, runs: Vec::new(), failures: periods(history) }
+/// Positions of runs. `>` marks a period that lasts, `?` an unseen end, and `~` scattered errors.
+fn draw(periods: &[Period]) -> String {
+    let one = |period: &Period| {
+        let end = match (period.good_us, period.is_end_seen) {
+            (None, _) => ">",
+            (Some(_), false) => "?",
+            (Some(_), true) => "",
+        };
+        let scattered = if period.is_scattered { "~" } else { "" };
+        format!("{}-{}{end}{scattered}", period.start_us / INTERVAL, period.end_us() / INTERVAL)
+    };
+    Vec::from_iter(periods.iter().map(one)).join(" ")
 }
 
 #[test]
-fn zone_fails_while_two_probers_do_or_its_only_one() {
-    for (histories, failing_since_us, expected) in [
-        (&[".xx..xx."][..], None, ".xx..xx."),
-        (&[".xxxx...", "..xxxx.."], None, "..xxx..."),
-        (&[".xx.....", "...xxxxx"], None, "........"),
-        (&[".xx..xx.", "____...."], None, ".xx....."),
-        (&[".xxx....", ".xxxxxx.", "...xxxx."], None, ".xxxxxx."),
-        (&[".xx..xxx"], Some(5), ".xx..xxx"),
-        // One good run is not a recovery yet.
-        (&[".xxxxxx."], Some(1), ".xxxxxxx"),
-        // The zone has stopped reporting.
-        (&[], Some(3), "...xxxxx"),
+fn period_lasts_from_the_first_bad_run_until_a_recovery() {
+    for (histories, expected) in [
+        ("....", ""),
+        (".x..", "1-2"),
+        (".xxxx", "1-4>"),
+        (".xxxx___xx..", "1-10"),
+        (".xxxx___....", "1-4?"),
+        (".xxxx.xxxx..", "1-10"),
+        (".xxxx...x...", "1-5 8-9"),
+        (".x...xxxx...", "1-2 5-9"),
+        (".x...xx....x.", "1-12~"),
+        (".x.........x.", "1-2 11-12"),
+        (".x.x.xxxxx....", "1-10"),
+        (".xxxx.......|....xxxxx...|.......xxxx.", "1-11"),
+        (".xxxx.......|.....xxxx...", "1-9"),
+        (".xxxx_______|............", "1-4>"),
+        (".xxxx_______________|....................", "1-4?"),
+        (".xxxx... ..xxxx.. .xxxx...", "1-5"),
+        (".xxxx. .xxxx .xxxx", "1-4>"),
     ] {
-        let probers = Vec::from_iter(histories.iter().copied().map(prober));
-        let zone = ZoneTimeline::of(&probers, failing_since_us);
-        assert_eq!(zone.failing_periods, periods(expected), "{histories:?}");
+        assert_eq!(draw(&timeline(histories).periods()), expected, "{histories}");
     }
+}
+
+#[test]
+fn lone_prober_does_not_date_the_failure_of_its_zone() {
+    let all = timeline(".....xxxx... .....xxxx... xxxxxxxxxxxx");
+
+    assert_eq!(draw(&all.periods()), "0-11>");
+    assert_eq!(draw(&all.without_lone_probers().periods()), "5-9");
+}
+
+#[test]
+fn single_bad_runs_are_errors_in_any_number_of_zones() {
+    for histories in [".x..", ".x..|.x..", ".x.. .x..|.x.."] {
+        let timeline = timeline(histories);
+
+        assert!(timeline.failures().iter().all(|f| f.extent == Extent::Errors), "{histories}");
+    }
+}
+
+#[test]
+fn counts_belong_to_their_time_and_to_the_zones_that_failed() {
+    let timeline = timeline("..x...x..|.........|....xx...");
+
+    assert_eq!(timeline.count(&(2 * INTERVAL..7 * INTERVAL)), Counts { bad: 4, good: 6 });
+    assert_eq!(timeline.count(&(7 * INTERVAL..i64::MAX)), Counts { bad: 0, good: 4 });
+}
+
+#[test]
+fn scattered_errors_go_on_until_the_ninth_good_run() {
+    for (history, expected) in [(".x.x........", true), (".x.x.........", false), (".xx.", false)] {
+        let timeline = timeline(history);
+
+        assert_eq!(timeline.keeps_failing(&timeline.periods()[0]), expected, "{history}");
+    }
+}
+
+#[test]
+fn failure_reaches_back_across_zones_but_not_to_an_old_problem() {
+    let timeline = timeline("xxxxxxxxxxxx|...xxxx.....|.......xxxxx");
+
+    assert_eq!(timeline.start_of(8 * INTERVAL, INTERVAL) / INTERVAL, 3);
+    assert_eq!(timeline.start_of_outage(8 * INTERVAL, 2) / INTERVAL, 3);
+    assert_eq!(timeline.start_of_outage(8 * INTERVAL, 1), 0);
+}
+
+#[test]
+fn union_joins_periods_that_overlap() {
+    let of = |histories: [&str; 2]| histories.map(|one| timeline(one).periods()).concat();
+
+    assert_eq!(draw(&Period::union(of([".xxxx.....", "...xxxxx.."]))), "1-8");
+    assert_eq!(draw(&Period::union(of([".xxxx.......", "........xxxx"]))), "1-5 8-11>");
+}
+
+#[test]
+fn overlap_has_the_times_with_enough_weight() {
+    let spans = [(0..50, 1), (40..90, 1), (90..95, 2)];
+
+    assert_eq!(overlap(spans, 2), [40..50, 90..95]);
 }

@@ -11,7 +11,7 @@ use probity_proto::v1::*;
 use probity_proto::{ResourceKind, severity};
 
 use super::links::Links;
-use super::queue::{Batch, Due, alert_of};
+use super::queue::{Batch, Due};
 use super::receivers::{Delivery, Notification, Part, kind};
 use crate::calendar::receivers::offsets;
 use crate::config::LinkConfig;
@@ -44,7 +44,7 @@ pub(super) fn due(state: &State, row: &OutboxRecord) -> Option<Due> {
     let probe = episode.labels.get("probe").filter(|_| !episode.labels.contains_key("slo"));
     let outage = if row.resolved && row.group != 0 { outage::of(state, episode) } else { None };
     Some(Due {
-        length_us: outage.map_or(0, |outage| outage.length_us()),
+        length_us: outage.map_or(0, |outage| outage.end_us.abs_diff(outage.start_us)),
         row: row.clone(),
         source: words::marked(episode, probe.unwrap_or(&episode.slo)),
         number: episode.number,
@@ -64,10 +64,7 @@ pub(super) fn of_batch(state: &State, batch: Batch, links: &LinkConfig) -> Optio
                 let episode = state.episodes.get(&row.episode)?.clone();
                 Some((row, episode))
             });
-        let (row, mut episode) = alerts.next()?;
-        if row.resolved && row.group != 0 {
-            add_relapses(state, &row, &mut episode);
-        }
+        let (row, episode) = alerts.next()?;
         Some(Part { name, lead: delivery(state, row, episode, links)?, others: alerts.collect() })
     };
     let mut parts = batch.into_iter().filter_map(part);
@@ -79,19 +76,6 @@ pub(super) fn firing(message: &Notification) -> SentLate {
     let rows = message.alerts().map(|(row, _)| row).filter(|row| !row.resolved);
     let episodes = rows.map(|row| row.episode.clone()).collect();
     SentLate { receiver: message.lead().row.receiver.clone(), episodes }
-}
-
-/// Lets the resolve of an alert that has flapped give the length of all its outages.
-fn add_relapses(state: &State, row: &OutboxRecord, episode: &mut EpisodeRecord) {
-    let same = state.episodes.prefix(&format!("{}#", alert_of(row)));
-    let flaps =
-        same.filter(|e| e.incident == episode.incident && e.over_at_us > episode.fired_at_us);
-    let periods = |e: &EpisodeRecord| [&e.earlier_outages[..], e.outage.as_slice()].concat();
-    let mut all: Vec<BadRuns> = flaps.filter(|e| e.id != episode.id).flat_map(periods).collect();
-    all.extend(episode.outage);
-    all.sort_by_key(|runs| runs.first_us);
-    episode.outage = all.pop();
-    episode.earlier_outages.extend(all);
 }
 
 pub(super) fn delivery(

@@ -86,6 +86,12 @@ pub struct Outage {
     /// The number of bad runs. 0 if an older release did not count them, and for an SLO that counts
     /// events or time.
     pub bad_runs: u64,
+    /// The good runs between the first and the last bad one, in the zones and targets that failed.
+    #[serde(default)]
+    pub good_runs: u64,
+    /// Their good runs after the last bad one.
+    #[serde(default)]
+    pub good_runs_since: u64,
 }
 
 words! {
@@ -107,7 +113,7 @@ words! {
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Explanation {
-    /// The state of things, such as `checkout is failing` or `checkout has recovered`.
+    /// The state of things, such as `checkout is failing` or `checkout is recovering`.
     pub headline: String,
     /// The lines of the description.
     pub facts: Vec<Fact>,

@@ -207,6 +207,25 @@ fn only_the_evaluator_and_its_adapter_use_streaks_and_votes() {
 }
 
 #[test]
+fn no_text_reads_the_counts_on_which_alerts_decide() {
+    const PRIVATE: [&str; 4] = ["BadRuns", "bad_runs::", "earlier_outages", "alert_counts"];
+    let sources = texts();
+    let mut found = Vec::new();
+
+    for folder in ["core/src/alerting/words/", "api/src/", "src/"] {
+        for file in product_code::read(&sources, &format!("coordinator/{folder}")) {
+            for (number, line) in (1..).zip(file.code.lines()) {
+                if PRIVATE.iter().any(|name| line.contains(name)) {
+                    found.push(format!("{}:{number}", file.name));
+                }
+            }
+        }
+    }
+
+    assert!(found.is_empty(), "use `alerting::outage::of` instead (rule R21): {found:#?}");
+}
+
+#[test]
 fn natural_circles_still_exist() {
     let needless = imports::circles(&texts(), &natural_circles()).needlessly_allowed;
     assert!(

@@ -64,10 +64,9 @@ fn is_about(episode: &EpisodeRecord, name: &str) -> bool {
 /// Returns the event of an incident, or `None` if no alert of the objective began in it.
 fn incident(state: &State, incident: &Incident<'_>, name: &str) -> Option<Event> {
     let own: Vec<_> = incident.own().filter(|episode| is_about(episode, name)).collect();
-    let current = own.iter().filter(|episode| episode.continued_in == 0);
-    let periods = current.flat_map(|episode| outage::periods(state, episode)).collect();
-    let outage = outage::total(periods);
-    let counted = outage.map(|outage| outage.bad_runs).filter(|bad| *bad > 0);
+    let current = Vec::from_iter(own.iter().copied().filter(|episode| episode.continued_in == 0));
+    let outage = outage::of_all(state, &current).outage();
+    let counted = Some(outage::charged(&current)).filter(|bad| *bad > 0);
     // An alert about missing data has no outage, and stays a warning.
     let is_burn = own.iter().any(|episode| outage::of(state, episode).is_some());
     let outage = outage.or_else(|| incident.outage(state).filter(|_| is_burn));

@@ -71,11 +71,7 @@ pub(super) fn note_end(
 }
 
 /// The streaks of a check that are long enough for a vote, each with its prober.
-pub(super) fn streaks_of<'a>(
-    state: &'a State,
-    check: &str,
-    rule: &VerdictRule,
-) -> Vec<(&'a str, BadRuns)> {
+fn streaks_of<'a>(state: &'a State, check: &str, rule: &VerdictRule) -> Vec<(&'a str, BadRuns)> {
     let mut all: Vec<(&str, BadRuns)> = Vec::new();
     for a in assign::of_check(state, check).filter(|a| a.until_us == 0) {
         if let Some(voter) = state.voters.get(&pair_key(check, &a.prober)) {

@@ -1,6 +1,7 @@
 //! The history of each check: outcome counts, latency, and the time spent in phases such as
 //! connecting. Each zone of probers is counted separately. Buckets of 5 minutes are kept for 2
-//! days. Buckets of an hour are kept for 800 days. Beside the counts stands the uptime (`uptime/`).
+//! days. Buckets of an hour are kept for 800 days. Beside the counts stand the streaks of
+//! runs (`streaks.rs`), from which the uptime (`uptime/`) and each text about a failure are read.
 //!
 //! The history of 10,000 checks takes hundreds of megabytes, so most of it lives in files. The
 //! state holds only the newest buckets (`open.rs`). A periodic sweep moves them into *segments*,
@@ -15,9 +16,12 @@ mod cell;
 mod coding;
 mod count;
 mod open;
+mod past;
 mod read;
+pub(crate) mod recorded;
 mod records;
 mod shift;
+mod streaks;
 mod sweep;
 mod tally;
 mod tier;
@@ -25,7 +29,10 @@ mod uptime;
 
 pub use cell::{Cell, Counts, PHASES};
 pub(crate) use count::{on_slots, recount_as_missed};
+pub(crate) use past::{REACH_US, time_of};
+pub use probity_evaluator::timeline::{overlap, union};
 pub use read::{Piece, Selection};
+pub use recorded::{DownTimes, down_times};
 pub(crate) use sweep::advance;
 pub use sweep::{hash_segment, pruned_until_us, take_sealed};
 pub use tier::Tier;

@@ -20,7 +20,7 @@ use super::cell;
 use super::coding::put_field;
 use super::open::{GRACE_US, read_zones, write_zones};
 use super::tier::Tier;
-use super::uptime::{self, Future};
+use super::{past, uptime};
 use crate::state::{State, log_gap};
 use crate::table::Record;
 
@@ -78,6 +78,9 @@ pub(crate) fn advance(state: &mut State) {
         };
         seal_segment(state, tier, &mut sweep);
         remove_old_segments(state, tier, &mut sweep);
+        if sweep.after.is_empty() && tier == Tier::HOURS {
+            past::prune_deleted(state);
+        }
         let next_sweep_in = tier.sweep_us - (now - DELAY_US).rem_euclid(tier.sweep_us);
         let pause = if sweep.after.is_empty() { next_sweep_in } else { PAUSE_US };
         sweep.due_at_us = now.saturating_add(pause);
@@ -147,16 +150,13 @@ fn take_cells(
         put_field(&mut taken, &cells);
     }
     record.zones = write_zones(&zones);
-    let future = match state.checks.get(check) {
-        Some(check) => Future::Runs { interval_us: check.interval_us },
-        None => Future::Deleted,
-    };
-    let times = uptime::take_settled(record, tier, future, now);
+    let times = uptime::take_settled(state, check, tier);
     if let Some(oldest) = times.total.first() {
         segment.from_us = segment.from_us.min(oldest.index.saturating_mul(tier.width_us));
         segment.until_us = now;
         taken.extend(times.write());
     }
+    let record = state.open_history.get(check)?;
     if record.zones.is_empty() && record.timeline.is_empty() && record.times.is_empty() {
         state.open_history.remove(check);
     }

@@ -320,6 +320,8 @@ state! {
     route_hours: RouteHoursRecord = 94, key |r| path_key([&r.namespace, &r.route]);
     /// The newest buckets of the history of each check.
     open_history: OpenHistoryRecord = 120, key |r| Key::from(&r.check);
+    /// The settled streaks of runs that episodes and charts still need.
+    past_runs: PastRunsRecord = 125, key |r| Key::from(&r.check);
     /// The files of the history, by tier and age.
     history_segments: HistorySegmentRecord = 121,
         key |r| path_key([r.tier().as_str_name(), &number_key(r.number)]);

@@ -60,4 +60,8 @@ rules! {
     /// `verdict: up` awaits the runs after the undo. Without `gameday/judge/older_stores.rs`, a
     /// finished game day would be open again, and lose its result.
     OneMeasurement = 6;
+
+    /// The streaks of the history have counts, slow runs and excused ones, and outlive their
+    /// settlement. The uptime stores the evaluator's outages.
+    Periods = 7;
 }

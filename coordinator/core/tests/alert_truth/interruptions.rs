@@ -8,10 +8,10 @@ fn lengths(world: &World) -> Vec<String> {
 }
 
 #[test]
-fn blips_add_only_their_own_time_to_an_outage() {
+fn blips_make_an_outage_on_and_off() {
     let mut world = world();
     run(&mut world, 5 * MINUTE, BAD);
-    for length in ["5 min 5 s in 2 outages", "5 min 10 s in 3 outages"] {
+    for length in ["7 min 5 s, on and off", "9 min 20 s, on and off"] {
         run(&mut world, 2 * MINUTE, Reason::Good);
         run(&mut world, INTERVAL, BAD);
         assert_eq!(said(&world, "page-6h").headline, "shop is failing");
@@ -34,7 +34,7 @@ fn stored_alert_that_was_taken_over_tells_only_of_the_new_outage() {
     assert_eq!(said(&world, "page-1h").rollback, None);
     run(&mut world, 12 * MINUTE, Reason::Good);
     assert_eq!(said(&world, "page-1h").summary, "resolved after 40 s: shop was failing");
-    assert_eq!(lengths(&world), ["5 min 5 s in 2 outages", "40 s"]);
+    assert_eq!(lengths(&world), ["6 min 5 s, on and off", "40 s"]);
     let first = incidents::find(&world.state, "default", 1).expect("an incident");
     assert!(first.resolved_at_us() >= first.outage(&world.state).map(|outage| outage.end_us));
 }

@@ -105,7 +105,10 @@ fn zone_that_is_absent_for_a_minute_is_left_out() {
     assert_told(pages(places.run(15)), &["FIRING: shop is down from sin"]);
     places.join("fra");
     assert_eq!(places.world.verdict(SHOP), Verdict::Down, "fra has had no run yet");
-    assert_told(places.run(400), &["NOTICE: shop is down from sin", "ENDED after"]);
+    assert_told(
+        places.run(400),
+        &["NOTICE: shop is down from sin", "ENDED: shop was down from sin"],
+    );
 }
 
 #[test]

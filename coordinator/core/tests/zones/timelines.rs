@@ -1,7 +1,8 @@
 //! The latest runs and failing periods of a check and its zones.
 
 use probity_core::COMMAND_VERSION;
-use probity_core::checks::timeline::{self, Outcome, Period, Run};
+use probity_core::checks::timeline::{self, Outcome, Run};
+use probity_core::history;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::{LatencySketch, Reason, RunDetail, SetClusterVersion};
 
@@ -15,11 +16,12 @@ fn runs(world: &World) -> Vec<Run> {
 }
 
 /// The periods of the check, and then those of each zone.
-fn periods(world: &World) -> Vec<Vec<Period>> {
+fn periods(world: &World) -> Vec<Vec<std::ops::Range<i64>>> {
     let check = world.state.checks.get(SHOP).expect("a check");
     let zones = timeline::of_zones(&world.state, check).into_iter();
-    let mut all = vec![timeline::of_check(&world.state, check)];
-    all.extend(zones.map(|zone| zone.failing_periods));
+    let down = history::down_times(&world.state, check);
+    let mut all = vec![down.check];
+    all.extend(zones.map(|zone| down.zones.get(zone.zone).cloned().unwrap_or_default()));
     all
 }
 
@@ -33,14 +35,14 @@ fn outage_that_is_longer_than_the_series_keeps_its_start_and_end() {
     places.run(60);
     let start_us = first_us(&places.world, Outcome::Bad).expect("a bad run");
     places.run(600);
-    let open = Period { start_us, end_us: None };
-    assert_eq!(periods(&places.world), [vec![open], vec![open], vec![]]);
+    let open = start_us..i64::MAX;
+    assert_eq!(periods(&places.world), [vec![open.clone()], vec![open], vec![]]);
 
     places.fail(&[]);
     places.run(60);
 
-    let ended = Period { start_us, end_us: first_us(&places.world, Outcome::Good) };
-    assert_eq!(periods(&places.world), [vec![ended], vec![ended], vec![]]);
+    let ended = start_us..first_us(&places.world, Outcome::Good).expect("a good run");
+    assert_eq!(periods(&places.world), [vec![ended.clone()], vec![ended], vec![]]);
     assert_eq!(runs(&places.world).len(), 60);
 }
 

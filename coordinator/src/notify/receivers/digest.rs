@@ -173,6 +173,9 @@ impl Notification {
         let word = match self.lead().event() {
             Event::Resolved if self.lead().episode.ending() == Ending::Deleted => "DELETED",
             Event::Resolved if self.lead().episode.ending() == Ending::ZoneRemoved => "ENDED",
+            Event::Resolved if self.parts().any(|p| p.lead.words.unrecovered_zones.is_some()) => {
+                "ENDED"
+            }
             Event::Resolved => "RESOLVED",
             Event::Reminder => reminder_prefix(self.lead()),
             Event::Firing | Event::Acknowledged | Event::Unacknowledged => {

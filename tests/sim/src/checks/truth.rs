@@ -151,7 +151,7 @@ impl Truth {
             let wrong = wrong_start(&outage, &runs)
                 .or_else(|| wrong_end(&outage, &runs))
                 .or_else(|| wrong_count(&outage, &runs));
-            let newest = outage::newest(state, episode).unwrap_or(outage);
+            let newest = Outage { start_us: outage.latest_start_us, ..outage };
             if let Some(wrong) = wrong.or_else(|| self.wrong_status(state, &newest, &runs, &open)) {
                 return Some(format!("{}: {wrong}: {outage:?}", episode.id));
             }

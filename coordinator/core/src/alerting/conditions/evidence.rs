@@ -23,7 +23,7 @@ use crate::alerting::conditions::probe_alerts::evidence::{
     certificate_expires_us, count_slow, runs_of,
 };
 use crate::alerting::conditions::probe_alerts::{down_zones, returning, warnings};
-use crate::alerting::outages::{outage, subjects};
+use crate::alerting::outages::{alert_counts, subjects};
 use crate::checks::details;
 use crate::checks::looks;
 use crate::checks::results;
@@ -81,7 +81,9 @@ pub(crate) fn of_probe_alert(
         }
         Condition::DownForUs(for_us) => {
             let outage = returning::failures(state, check, *for_us, returning::Awaited::Counts)
-                .or_else(|| outage::of_down_check(state, check, Some(alert.failing_since_us)));
+                .or_else(|| {
+                    alert_counts::of_down_check(state, check, Some(alert.failing_since_us))
+                });
             (Problem::Down(Down {}), outage)
         }
         Condition::CertificateExpiresWithinUs(_) => {
@@ -106,7 +108,7 @@ pub(crate) fn of_probe_alert(
 /// Gathers the evidence for an outage of one check that is over.
 pub(crate) fn of_past_outage(state: &State, alert: &AlertRecord, runs: BadRuns) -> Found {
     let mut found = gather(state, alert, Problem::Down(Down {}), Some(runs));
-    let checks = outage::checks_of(state, &alert.namespace, alert.source());
+    let checks = subjects::checks_of(state, &alert.namespace, alert.source());
     // A vote describes only its newest bad run, which can belong to a later outage.
     let saw_it = |v: &VoterRecord| (runs.first_us..=runs.last_us).contains(&v.last_bad_at_us);
     found.evidence.observed = Some(observe(state, &checks, |_, voter| saw_it(voter)));
@@ -205,7 +207,7 @@ fn measure(
             missing.source_error = error;
         }
     }
-    let checks = outage::checks_of(state, namespace, alert.source());
+    let checks = subjects::checks_of(state, namespace, alert.source());
     let Some(check) = checks.first().map(|check| check.check.as_str()) else { return };
     let observed = match &mut evidence.problem {
         Some(Problem::Down(_)) => observe(state, &checks, |a, voter| {

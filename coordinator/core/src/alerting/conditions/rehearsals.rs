@@ -11,7 +11,7 @@ use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
 
 use crate::alerting::alerts::{decisions, definitions};
-use crate::alerting::outages::outage::{self, Status};
+use crate::alerting::outages::alert_counts;
 use crate::alerting::{AlertSource, HasSource};
 use crate::slo::fault_periods;
 use crate::state::{State, slos};
@@ -107,8 +107,7 @@ pub(crate) fn lacks_recovery(state: &State, day: &GameDayRecord, episode: &Episo
     let Some(runs) = episode.outage.filter(|runs| runs.good_after == 0) else { return false };
     let mut overruns = day.evidence.iter().flat_map(|evidence| &evidence.overruns);
     overruns.any(|one| one.at_us >= runs.first_us && probe_of(state, episode) == Some(&one.probe))
-        || day.phase() == GameDayPhase::Ended
-            && outage::of(state, episode).is_some_and(|outage| outage.status == Status::Unknown)
+        || day.phase() == GameDayPhase::Ended && alert_counts::is_unknown(state, episode)
 }
 
 /// Whether the plan says that this alert must not fire. One step can forbid an alert that another

@@ -12,7 +12,7 @@ use crate::alerting::HasSource;
 use crate::alerting::alerts::decisions::{self, Place};
 use crate::alerting::alerts::{observations, timeline};
 use crate::alerting::incidents::topics::{self, Topic};
-use crate::alerting::outages::outage;
+use crate::alerting::outages::alert_counts;
 use crate::state::State;
 use crate::table::{Key, Record, pair_prefix};
 
@@ -34,7 +34,7 @@ pub(crate) fn type_alerts(state: &mut State) {
         }
     }
     for episode in state.episodes.iter().cloned().collect::<Vec<_>>() {
-        let runs = episode.outage.or_else(|| outage::reconstruct(state, &episode));
+        let runs = episode.outage.or_else(|| alert_counts::reconstruct(state, &episode));
         let events = stored_timeline(state, &episode);
         observations::convert_to_facts(state, &episode.id, runs, events);
     }

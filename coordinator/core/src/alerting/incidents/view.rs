@@ -10,7 +10,7 @@ use probity_proto::{key, severity};
 
 use crate::alerting::alerts::definitions;
 use crate::alerting::alerts::failure::{self, HasFailure};
-use crate::alerting::outages::outage::{self, Outage};
+use crate::alerting::outages::outage::{self, Outage, Period};
 use crate::state::State;
 
 /// The episodes of one incident. There is at least one.
@@ -128,12 +128,12 @@ impl<'a> Incident<'a> {
 
     /// The time in which runs of any probe failed. `None` if no alert is about failed runs.
     pub fn outage(&self, state: &State) -> Option<Outage> {
-        outage::total(self.periods(state))
+        outage::of_all(state, &Vec::from_iter(self.current())).outage()
     }
 
     /// The periods in which runs of any probe failed, oldest first.
-    pub fn periods(&self, state: &State) -> Vec<Outage> {
-        outage::merge(periods(state, &self.current().collect::<Vec<_>>()))
+    pub fn periods(&self, state: &State) -> Vec<Period> {
+        outage::of_all(state, &Vec::from_iter(self.current())).periods()
     }
 
     /// The outage of each probe, by namespace and name. A cause can end before its consequences.
@@ -145,7 +145,8 @@ impl<'a> Incident<'a> {
             }
         }
         let all = by_probe.into_iter();
-        all.filter_map(|(probe, own)| Some((probe, outage::total(periods(state, &own))?))).collect()
+        all.filter_map(|(probe, own)| Some((probe, outage::of_all(state, &own).outage()?)))
+            .collect()
     }
 
     /// The newest acknowledgement. An open incident has none while one of its alerts lacks one.
@@ -158,24 +159,4 @@ impl<'a> Incident<'a> {
         };
         newest(&mut self.open()).or_else(|| newest(&mut self.current()))
     }
-}
-
-/// The periods of failure of some episodes of one incident. An alert that the incident took over
-/// does not date its start: scattered failures, or another probe's, can reach further back.
-fn periods(state: &State, episodes: &[&EpisodeRecord]) -> Vec<Outage> {
-    let of = |is_own: bool| {
-        let chosen = episodes.iter().filter(move |e| (e.continued_in == 0) == is_own);
-        chosen.flat_map(|episode| outage::periods(state, episode))
-    };
-    let Some(first) = of(true).min_by_key(|period| period.start_us) else { return Vec::new() };
-    let cut = |period: Outage| {
-        if period.start_us >= first.start_us {
-            period
-        } else if period.last_bad_us > first.end_us {
-            Outage { start_us: first.start_us, bad_runs: 0, ..period }
-        } else {
-            Outage { status: period.status, ..first }
-        }
-    };
-    of(true).chain(of(false).map(cut)).collect()
 }

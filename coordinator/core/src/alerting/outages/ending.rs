@@ -1,4 +1,4 @@
-//! Decides when an outage is over. Nothing else has an opinion on that.
+//! Decides when an outage is over for its pages and its incident.
 //!
 //! An outage is over when its subject is deleted, or when it has been calm for long enough and no
 //! alert of its probe still fires. A burn alert does not count, because its windows outlast the

@@ -3,15 +3,16 @@
 //! Alerts come and go with their windows, and one failure can fire several. People are notified of
 //! outages instead. `results.rs` counts the runs, `ending.rs` decides when an outage is over,
 //! `joining.rs` gives each new episode its outages, and `worsening.rs` notices when
-//! a failure has returned or grown. A record is removed when its outage is over: `outage.rs`
-//! reads the history from the episodes.
+//! a failure has returned or grown. A record is removed when its outage is over. These records
+//! only decide who is notified: texts read what happened through `outage.rs`.
 
+pub(crate) mod alert_counts;
 pub(crate) mod ending;
 mod joining;
 pub mod outage;
-pub(crate) mod period;
 mod relapses;
 pub(crate) mod results;
+mod story;
 pub(crate) mod subjects;
 pub(crate) mod worsening;
 

@@ -1,258 +1,283 @@
-//! The outage behind an alert: when it began, how long it lasted, and whether it goes on.
+//! The outage behind alerts or a verdict: when it began, how long it lasted, and whether it goes on.
 //!
-//! Every surface takes these from [`of`], so they all agree. Start and length come from the first
-//! and the last bad run, never from the clock or from the time when the alert fired or resolved.
-//! An alert can outlast several periods of failure. Its outage is then their [`total`].
+//! Every surface takes these from here, so they all agree (rule R21). An outage is the union of the
+//! periods that the evaluator finds in the recorded runs of its checks. An alert only says where to
+//! look: from the first bad run of the alerts that it continues, until its failure was over.
+//! `alert_counts.rs` stands in where no runs are recorded.
 
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+pub use probity_evaluator::timeline::Period;
 use probity_proto::bugs::{self, Bug};
-use probity_proto::v1::probe_alert::Condition;
+use probity_proto::check::CheckName;
+use probity_proto::key;
+use probity_proto::v1::alert_evidence::Problem;
 use probity_proto::v1::*;
 
-pub use super::period::{Outage, Status, merge, total};
-use super::period::{is_over, keeps_returning};
-pub(crate) use super::subjects::checks_of;
-use super::{ending, subjects};
-use crate::alerting::alerts::definitions::rules_of;
+pub use super::story::{Outage, Status, Story};
+use super::story::{Part, Runs};
+use super::{alert_counts, ending, subjects};
 use crate::alerting::alerts::failure::HasFailure;
+use crate::alerting::alerts::regional;
 use crate::alerting::{AlertSource, HasSource};
-use crate::checks::results;
-use crate::checks::zones::evaluation::Evaluation;
-use crate::checks::{self, prober_state, verdict};
-use crate::slo::{self, bad_runs};
-use crate::state::{State, outage_key};
-use crate::table::pair_prefix;
+use crate::checks;
+use crate::checks::zones::record;
+use crate::history::recorded::{self, Failing, Recorded};
+use crate::history::{self, REACH_US};
+use crate::slo::bad_runs;
+use crate::state::State;
+
+/// A burn alert reads the runs of at most this many targets. The limit keeps reads short.
+const CHECKS_MAX: usize = 100;
 
 /// Returns the outage of an episode. Returns `None` if the alert is not about bad or slow runs.
 pub fn of(state: &State, episode: &EpisodeRecord) -> Option<Outage> {
-    let earlier = episode.earlier_outages.iter();
-    let earlier = earlier.map(|runs| period(state, episode, *runs, Status::Ended));
-    total(earlier.chain(newest(state, episode)).collect())
+    story(state, episode)?.outage()
 }
 
-/// Returns all periods of failure that an episode has recorded for its probe. They can overlap.
-pub fn periods(state: &State, episode: &EpisodeRecord) -> Vec<Outage> {
-    let past = episode.left_outages.iter().chain(&episode.earlier_outages);
-    let past = past.map(|runs| period(state, episode, *runs, Status::Ended));
-    past.chain(newest(state, episode)).collect()
-}
-
-/// Returns the newest period of failure of an episode.
-pub fn newest(state: &State, episode: &EpisodeRecord) -> Option<Outage> {
-    let runs = episode.outage.or_else(|| reconstruct(state, episode))?;
-    let status = if episode.is_ongoing() { status(state, episode, &runs) } else { Status::Ended };
-    let mut newest = period(state, episode, runs, status);
-    newest.is_end_seen &= episode.ending() != Ending::Deleted || runs.good_after > 0;
-    newest.is_end_seen &= episode.ending() != Ending::ZoneRemoved;
-    Some(newest)
-}
-
-/// The status of an open episode: the worst one of its outages.
-fn status(state: &State, episode: &EpisodeRecord, runs: &BadRuns) -> Status {
-    let outages = || subjects::outages_of(state, episode);
-    let is_known = |outage: &&OutageRecord| !ending::lacks_results(state, outage);
-    // After a period in which all runs failed, two good rounds need no statistics.
-    let is_plain = runs.good_between == 0 && bad_runs::is_over(runs);
-    let is_failing = |outage: &OutageRecord| {
-        // The outage of an episode that 0.1.0 has stored as text follows no runs.
-        if episode.evidence.is_none() {
-            return !bad_runs::is_over(runs);
-        }
-        outage.state() == OutageState::Failing
-            || keeps_returning(episode)
-            || !is_plain && !ending::has_recovered(state, outage)
-    };
-    if outages().filter(is_known).any(is_failing) {
-        return Status::Failing;
+/// Returns what happened during several episodes, such as those of an incident.
+pub fn of_all(state: &State, episodes: &[&EpisodeRecord]) -> Story {
+    let own = episodes.iter().filter(|episode| episode.continued_in == 0);
+    let mut whole = Story::default();
+    for episode in own {
+        whole.add(story(state, episode).unwrap_or_default());
+        whole.add(alert_counts::left_behind(episode));
     }
-    if !outages().all(|outage| is_known(&outage)) {
-        return Status::Unknown;
+    // An alert that a later incident took over under command version 2 does not date its start.
+    for episode in episodes.iter().filter(|episode| episode.continued_in != 0) {
+        whole.add_later_part(story(state, episode).unwrap_or_default());
     }
-    if runs.good_after == 0
-        || outages().any(|outage| is_check_down(state, outage))
-        || may_be_luck(episode, runs)
-        || bugs::is_active(Bug::FailingWhileFiring)
-    {
-        return Status::Failing;
+    whole
+}
+
+/// Returns what happened during an episode.
+pub fn story(state: &State, episode: &EpisodeRecord) -> Option<Story> {
+    let earlier = continued(state, episode);
+    if let Some(story) = from_record(state, episode, &earlier) {
+        return Some(story);
     }
-    Status::Recovered { since_us: runs.first_good_us }
+    let mut story = alert_counts::story(state, episode)?;
+    for before in earlier {
+        story.add_earlier(alert_counts::story(state, before).unwrap_or_default());
+    }
+    Some(story)
 }
 
-/// Whether the outage is about a check whose verdict is "down". The verdict can outlast the first
-/// good runs, because of `recoverAfter`, or because those runs are from a prober without a vote.
-fn is_check_down(state: &State, outage: &OutageRecord) -> bool {
-    let subject = subjects::of(outage);
-    subject.kind() == SubjectKind::Check
-        && subjects::check(state, subject).is_some_and(|check| check.verdict() == Verdict::Down)
+/// The first bad run that an alert itself has counted. Its outage can be older.
+pub(crate) fn own_start_us(episode: &EpisodeRecord) -> Option<i64> {
+    history::time_of(episode).map(|time| time.start)
 }
 
-/// Whether a rule on events still fires, and the good events since the last failure are so few that
-/// a service which fails half of its requests can have them.
-fn may_be_luck(episode: &EpisodeRecord, runs: &BadRuns) -> bool {
-    const LUCKY_MILLI_EVENTS_MAX: u64 = 30_000;
-    subjects::burn(episode).is_some_and(|burn| burn.unit() == CountUnit::MilliEvents)
-        && episode.cooling_since_us == 0
-        && runs.good_after <= LUCKY_MILLI_EVENTS_MAX
+/// When an outage that began at `start_us` grew into the failure of this alert, if that was later.
+pub(crate) fn worse_from_us(episode: &EpisodeRecord, start_us: i64) -> Option<i64> {
+    let interval_us = episode.outage?.interval_us;
+    own_start_us(episode).filter(|at_us| *at_us > start_us.saturating_add_unsigned(interval_us))
 }
 
-fn period(state: &State, episode: &EpisodeRecord, runs: BadRuns, status: Status) -> Outage {
-    let checks = || checks_of(state, &episode.namespace, episode.source());
-    let is_job = || checks().iter().any(|check| checks::push_spec(check).is_some());
-    let is_end_seen = match status {
-        Status::Failing => false,
-        // The probers may have gone after the recovery.
-        Status::Unknown => {
-            bad_runs::is_over(&runs) && !bad_runs::ends_in_gap(&runs) && checks().len() <= 1
+/// The outage of an episode as far as the episode itself knows it.
+pub(crate) fn as_stored(episode: &EpisodeRecord) -> Option<Outage> {
+    alert_counts::as_stored(episode).outage()
+}
+
+/// The bad runs or events that the alerts of an SLO have charged to its budget.
+pub fn charged(episodes: &[&EpisodeRecord]) -> u64 {
+    alert_counts::charged(episodes)
+}
+
+/// The earlier episodes of the same rule whose failure was not over when the next one fired.
+fn continued<'a>(state: &'a State, episode: &EpisodeRecord) -> Vec<&'a EpisodeRecord> {
+    let same = state.episodes.prefix(&key::prefix(&[&episode.namespace, &episode.slo]));
+    let mut earlier = Vec::from_iter(same.filter(|other| {
+        other.number < episode.number
+            && other.incident == episode.incident
+            && regional::written(&other.rule) == regional::written(&episode.rule)
+    }));
+    earlier.sort_unstable_by_key(|other| std::cmp::Reverse(other.number));
+    let mut fired_at_us = episode.fired_at_us;
+    earlier.retain(|other| {
+        let goes_on = other.over_since().is_none_or(|over_us| over_us >= fired_at_us);
+        if goes_on {
+            fired_at_us = other.fired_at_us;
         }
-        Status::Recovered { .. } | Status::Ended => !bad_runs::ends_in_gap(&runs) || is_job(),
+        goes_on
+    });
+    earlier
+}
+
+/// The checks of an alert, and which of their runs fail it.
+fn subject_of(state: &State, episode: &EpisodeRecord) -> Option<(Vec<String>, Failing)> {
+    let namespace = episode.namespace.as_str();
+    let is_drill = episode.source.as_ref().is_some_and(|source| source.origin() == Origin::Drill);
+    if is_drill || episode.continued_in != 0 {
+        return None;
+    }
+    if let Some(burn) = subjects::burn_of_runs(episode) {
+        let probe = CheckName { namespace, probe: &burn.probe, target: "" }.to_string();
+        let checks = recorded::checks_of(state, &probe).take(CHECKS_MAX + 1);
+        let checks = Vec::from_iter(checks.map(str::to_owned));
+        let failing = match burn.max_duration_us {
+            0 => Failing::Bad,
+            limit_us => Failing::BadOrSlow(limit_us),
+        };
+        return (checks.len() <= CHECKS_MAX).then_some((checks, failing));
+    }
+    let AlertSource::Probe { probe, target } = episode.source() else { return None };
+    let failing = match episode.evidence.as_ref()?.problem.as_ref()? {
+        Problem::Down(_) => Failing::Bad,
+        Problem::Slow(slow) => Failing::Slow(slow.rule?.limit_us),
+        _ => return None,
     };
-    let good_us = runs.first_good_us.min(runs.last_us + runs.interval_us as i64);
-    let end_us = match status {
-        Status::Failing | Status::Unknown if bugs::is_active(Bug::OutageFollowsClock) => {
-            state.now()
+    Some((vec![CheckName { namespace, probe, target }.to_string()], failing))
+}
+
+/// Returns `None` if the recorded runs do not reach back to the first bad run of the alerts.
+fn from_record(
+    state: &State,
+    episode: &EpisodeRecord,
+    earlier: &[&EpisodeRecord],
+) -> Option<Story> {
+    let Range { start, mut end } = history::time_of(episode)?;
+    if bugs::is_active(Bug::ClosedIncidentGrows) && episode.resolved_at_us == 0 {
+        end = i64::MAX;
+    }
+    let alerted_us = earlier.iter().filter_map(|e| own_start_us(e)).fold(start, i64::min);
+    let time_us = alerted_us - REACH_US..end;
+    let (checks, failing) = subject_of(state, episode)?;
+    let mut all = Vec::new();
+    for check in checks {
+        let mut recorded = recorded::read(state, &check, &time_us, failing);
+        if recorded.complete_from_us > alerted_us {
+            return None;
         }
-        _ if is_end_seen && runs.good_after > 0 => good_us,
-        Status::Failing | Status::Unknown | Status::Recovered { .. } | Status::Ended => {
-            runs.last_us
+        // Budgets and slow alerts count the runs of each prober.
+        if subjects::burn(episode).is_none() && failing == Failing::Bad {
+            recorded = by_quorum(recorded, alerted_us);
         }
+        all.push((check, recorded));
+    }
+    if !all.iter().any(|(_, recorded)| recorded.timeline.fails_near(alerted_us)) {
+        return None;
+    }
+    let starts = all.iter().map(|(_, one)| one.timeline.start_of(alerted_us, time_us.start));
+    let start_us = starts.min()?;
+    let mut story = Story::default();
+    let mut failing_checks = BTreeSet::new();
+    for (check, mut recorded) in all {
+        recorded.timeline = recorded.timeline.since(start_us);
+        let periods = periods_of(state, &check, &recorded);
+        let Some(last) = periods.last() else { continue };
+        if last.good_us.is_none() || recorded.timeline.keeps_failing(last) {
+            failing_checks.insert(check.clone());
+        }
+        story.unrecovered_zones.extend(unrecovered_zones(state, episode, &check, &recorded));
+        let whole = recorded.timeline.failures().iter().filter(|failure| failure.is_of_zone());
+        story.failed_zones.extend(whole.map(|failure| recorded.zones[failure.zone].clone()));
+        let runs = Runs::Recorded(recorded.timeline);
+        story.add_part(Part { check, time_us: start_us..end, runs }, periods);
+    }
+    decide_status(state, episode, &failing_checks, &mut story);
+    Some(story)
+}
+
+/// Leaves out the probers that fail alone, unless the alert or the verdict rests on them.
+fn by_quorum(recorded: Recorded, failed_us: i64) -> Recorded {
+    let agreed = recorded.timeline.clone().without_lone_probers();
+    if agreed.fails_near(failed_us) { Recorded { timeline: agreed, ..recorded } } else { recorded }
+}
+
+fn periods_of(state: &State, check: &str, recorded: &Recorded) -> Vec<Period> {
+    let mut periods = recorded.timeline.periods();
+    // A job can report at any time, so no run is missing before its next report.
+    if state.checks.get(check).and_then(checks::push_spec).is_some() {
+        for period in &mut periods {
+            period.is_end_seen = period.good_us.is_some();
+            period.is_scattered = false;
+        }
+    }
+    periods
+}
+
+/// The zones of a check that have had no result since they failed as a whole.
+fn unrecovered_zones(
+    state: &State,
+    episode: &EpisodeRecord,
+    check: &str,
+    recorded: &Recorded,
+) -> Vec<String> {
+    let open = recorded.timeline.failures().iter().filter(|f| f.is_open && f.is_of_zone());
+    let mut zones = Vec::from_iter(open.map(|failure| recorded.zones[failure.zone].clone()));
+    // A zone that has got another name lives on under it.
+    zones.retain(|name| {
+        let zone = state.checks.get(check).and_then(|check| record::find(check, name));
+        zone.is_some_and(|zone| zone.is_placed || zone.removed_at_us >= episode.fired_at_us.max(1))
+    });
+    zones
+}
+
+/// `failing` has the checks whose latest period goes on.
+fn decide_status(
+    state: &State,
+    episode: &EpisodeRecord,
+    failing: &BTreeSet<String>,
+    story: &mut Story,
+) {
+    if !episode.is_ongoing() {
+        return;
+    }
+    let (unknown, known): (Vec<_>, Vec<_>) =
+        subjects::outages_of(state, episode).partition(|o| ending::lacks_results(state, o));
+    let check_of = |outage: &&OutageRecord| subjects::check(state, subjects::of(outage));
+    let is_current = |check: &String| {
+        state.checks.holds(check) && unknown.iter().filter_map(check_of).all(|c| c.check != *check)
     };
-    let first_good_us = match runs.good_after {
-        // An older release stored only the end.
-        0 if runs.bad == 0 => Some(end_us),
-        0 => None,
-        _ => Some(runs.first_good_us),
-    };
-    Outage {
-        start_us: runs.first_us,
-        last_bad_us: runs.last_us,
-        end_us,
-        good_us: first_good_us.filter(|_| is_over(status, is_end_seen)),
-        bad_runs: runs.bad,
-        status,
-        is_end_seen,
-        relapses: 0,
-        pauses_us: 0,
+    if failing.iter().any(is_current) || known.iter().any(|o| ending::looks_fail(state, o)) {
+        story.status = Status::Failing;
+    } else if known.iter().filter_map(check_of).any(|check| check.verdict() == Verdict::Down) {
+        story.status = Status::Failing;
+        story.awaits_confirmation = true;
+    } else if !unknown.is_empty() {
+        story.status = Status::Unknown;
+    } else if bugs::is_active(Bug::FailingWhileFiring) {
+        story.status = Status::Failing;
+    } else {
+        story.status = Status::Recovered { since_us: story.good_since_us() };
+    }
+    if bugs::is_active(Bug::OutageFollowsClock) && !story.status.is_over() {
+        story.follow_clock(state.now());
     }
 }
 
-/// Returns the outage of a check that is down, even if no alert covers it.
-pub fn of_check(state: &State, check: &str) -> Option<Outage> {
-    let runs = of_down_check(state, check, None)?;
-    let record = state.checks.get(check)?;
-    let start_us =
-        alerted_start_us(state, record).map_or(runs.first_us, |us| us.min(runs.first_us));
-    let end_us = runs.last_us.max(runs.first_us);
-    let timeout_us = record.spec.as_ref().map_or(0, CheckSpec::longest_us);
-    let good = state
-        .voters
-        .prefix(&pair_prefix(check))
-        .filter(|voter| prober_state::of(voter).is_passing());
-    let newest_good_us = good.map(|voter| voter.last_at_us).max().unwrap_or(0);
+/// Returns the outage of a check that is down, even if no alert covers it. It begins when enough
+/// zones failed for that verdict.
+pub fn of_check(state: &State, name: &str) -> Option<Outage> {
+    of_down(state, name)?.outage()
+}
+
+/// Like [`of_check`], in a form that can be added to that of other checks.
+pub fn of_down(state: &State, name: &str) -> Option<Story> {
+    let check = state.checks.get(name)?;
+    let down_us = recorded::down_since_us(check)?;
+    let recorded = by_quorum(recorded::read(state, name, &(0..i64::MAX), Failing::Bad), down_us);
+    let start_us = recorded.timeline.start_of_outage(down_us, recorded::zones_needed(state, name));
     // The verdict stays while the reports wait for an overloaded coordinator.
-    let is_stale = checks::push_spec(record).is_none()
-        && bad_runs::is_stale(&BadRuns { newest_good_us, ..runs }, timeout_us, state.now());
-    let status = if is_stale { Status::Unknown } else { Status::Failing };
-    Some(Outage {
-        start_us,
-        last_bad_us: end_us,
-        end_us,
-        good_us: None,
-        bad_runs: runs.bad,
-        status,
-        is_end_seen: false,
-        relapses: 0,
-        pauses_us: 0,
-    })
-}
-
-/// The start of a check's current failure, according to its alerts. Unlike the votes, they outlast
-/// an edit or a pause.
-fn alerted_start_us(state: &State, check: &CheckRecord) -> Option<i64> {
-    let outage = state.outages.get(&outage_key(&subjects::of_check(check, 0)))?;
-    let start_us = |episode: &EpisodeRecord| {
-        let runs = episode.outage?;
-        // A burn alert can also count other targets, slow runs and scattered errors.
-        let is_own = subjects::burn(episode).is_none_or(|burn| {
-            check.target_key.is_empty() && burn.max_duration_us == 0 && runs.good_between == 0
-        });
-        (is_own && episode.is_ongoing() && !bad_runs::is_over(&runs)).then_some(runs.first_us)
+    let latest = BadRuns {
+        last_us: recorded.timeline.latest_run_us().unwrap_or(down_us),
+        interval_us: check.interval_us,
+        ..BadRuns::default()
     };
-    subjects::present_episodes(state, outage).filter_map(start_us).min()
-}
-
-/// Returns the bad runs of a check that is down. `known_us` is a time at which a quorum of probers
-/// is known to have failed already.
-///
-/// A prober that began to fail over an interval before the quorum has a problem of its own, and
-/// does not date the outage.
-pub(crate) fn of_down_check(state: &State, check: &str, known_us: Option<i64>) -> Option<BadRuns> {
-    let record = state.checks.get(check).filter(|c| c.verdict() == Verdict::Down)?;
-    let interval_us = results::check_round_us(state, record) as i64;
-    let streak = |voter: &VoterRecord| match voter.failing_since_us {
-        0 => prober_state::of(voter).estimate_start_us(voter.last_bad_at_us, interval_us),
-        since_us => since_us,
-    };
-    let quorum_us = Evaluation::of(state, check).down_since_us(|_, voter| streak(voter));
-    // The probers that saw the start may have handed the check over.
-    let stored_us = Some(record.failing_since_us).filter(|at| *at != 0);
-    let first_us = [quorum_us, known_us, stored_us].into_iter().flatten().min()?;
-    let mut runs = BadRuns { first_us, interval_us: record.interval_us, ..BadRuns::default() };
-    let is_trusted = |v: &&VoterRecord| verdict::is_witness(state, &v.prober);
-    for voter in state.voters.prefix(&pair_prefix(check)).filter(is_trusted) {
-        runs.last_us = runs.last_us.max(voter.last_bad_at_us);
-        if prober_state::of(voter).is_failing() && streak(voter) > first_us - interval_us {
-            runs.first_us = runs.first_us.min(streak(voter));
-            runs.bad += u64::from(prober_state::of(voter).runs_in_failure());
-        }
-        // The verdict is still "down" after the first good run.
-        let ended = voter.failures.iter().filter(|ended| ended.first_us > first_us - interval_us);
-        runs.bad += ended.map(|ended| ended.bad).sum::<u64>();
+    let timeout_us = check.spec.as_ref().map_or(0, CheckSpec::longest_us);
+    let is_stale =
+        checks::push_spec(check).is_none() && bad_runs::is_stale(&latest, timeout_us, state.now());
+    let mut story = Story::default();
+    if recorded.complete_from_us <= start_us && recorded.timeline.fails_near(down_us) {
+        let timeline = recorded.timeline.since(start_us);
+        let periods = timeline.periods();
+        let runs = Runs::Recorded(timeline);
+        story.add_part(Part { check: name.to_owned(), time_us: start_us..i64::MAX, runs }, periods);
+    } else {
+        story = alert_counts::of_votes(state, name, start_us)?;
     }
-    // If all probers that saw the failure have handed the check over, only its start is known.
-    if runs.last_us == 0 {
-        runs.last_us = runs.first_us;
-    }
-    Some(runs)
-}
-
-/// Estimates the bad runs of an episode that an older release opened. That release stored only the
-/// start, and when the problem seemed to be over.
-pub(crate) fn reconstruct(state: &State, episode: &EpisodeRecord) -> Option<BadRuns> {
-    let first_us = Some(episode.began_at_us).filter(|at| *at != 0)?;
-    let over_us = [episode.cooling_since_us, episode.resolved_at_us, state.now()];
-    let last_us = over_us.into_iter().find(|at| *at != 0)?.max(first_us);
-    let mut runs = BadRuns { first_us, last_us, ..BadRuns::default() };
-    if episode.resolved_at_us != 0 {
-        return Some(runs);
-    }
-    let checks = checks_of(state, &episode.namespace, episode.source());
-    runs.interval_us = checks.first().map_or(0, |check| check.interval_us);
-    // The votes know the last bad run, but not the last slow one.
-    let counts_slow = match episode.source() {
-        AlertSource::Slo(name) => {
-            slo::find(state, &episode.namespace, name).is_some_and(|(_, s)| s.max_duration_us > 0)
-        }
-        AlertSource::Probe { .. } => {
-            let rules = checks.first().map_or(&[][..], |check| rules_of(state, &check.check));
-            let mut named = rules.iter().filter(|rule| rule.name == episode.rule);
-            named.any(|rule| matches!(rule.condition, Some(Condition::SlowerThan(_))))
-        }
-        AlertSource::Prober(_)
-        | AlertSource::Fleet
-        | AlertSource::Member(_)
-        | AlertSource::Drills(_)
-        | AlertSource::Scenario(_)
-        | AlertSource::Targets(_) => false,
-    };
-    let voters = || checks.iter().flat_map(|c| state.voters.prefix(&pair_prefix(&c.check)));
-    let last_bad_us = voters().map(|voter| voter.last_bad_at_us).max();
-    if let Some(last_us) = last_bad_us.filter(|at| *at >= first_us && !counts_slow) {
-        runs.last_us = last_us;
-        for voter in voters().filter(|v| prober_state::of(v).is_passing() && v.last_at_us > last_us)
-        {
-            runs.good_after += u64::from(prober_state::of(voter).runs_since_failure());
-            runs.newest_good_us = runs.newest_good_us.max(voter.last_at_us);
-            runs.first_good_us = runs.newest_good_us.min(last_us + runs.interval_us as i64);
-        }
-    }
-    Some(runs)
+    story.status = if is_stale { Status::Unknown } else { Status::Failing };
+    Some(story)
 }

@@ -3,24 +3,24 @@
 use std::collections::BTreeSet;
 
 use probity_proto::key;
-use probity_proto::times::LocalTime;
 use probity_proto::v1::alert_evidence::Problem;
 use probity_proto::v1::*;
 
 use super::problem;
-use crate::alerting::outages::outage::{self, Status};
-use crate::slo::bad_runs;
+use crate::alerting::alerts::failure::HasFailure;
+use crate::alerting::outages::outage::{self, Outage, Status};
 use crate::state::State;
 
-/// After this many relapses, a few good runs are no sign of a recovery.
-const RELAPSES_DOUBTED: usize = 2;
-
-/// Whether the newest runs of a burn alert are good, but too few to prove a recovery.
-pub(super) fn seems_over(episode: &EpisodeRecord) -> bool {
+/// Whether the latest runs of a burn alert are good, but too few to prove a recovery.
+pub(super) fn seems_over(episode: &EpisodeRecord, outage: &Outage) -> bool {
     let fired = episode.evidence.as_ref().and_then(|evidence| evidence.problem.as_ref());
     matches!(fired, Some(Problem::Burn(burn)) if burn.unit() == CountUnit::Runs)
-        && episode.outage.as_ref().is_some_and(bad_runs::seems_over)
-        && episode.earlier_outages.len() < RELAPSES_DOUBTED
+        && outage.awaits_confirmation
+}
+
+/// Whether the runs of an episode fail now.
+pub(super) fn is_failing(episode: &EpisodeRecord, outage: &Outage) -> bool {
+    outage.status == Status::Failing && !seems_over(episode, outage)
 }
 
 /// Names what still fails in the incident of a resolved episode. Without that, the newest message
@@ -30,8 +30,8 @@ pub fn still_failing(state: &State, episode: &EpisodeRecord) -> Option<String> {
     let others = state.episodes.prefix(&key::prefix(&[&episode.namespace])).filter(|other| {
         other.incident == episode.incident
             && other.incident != 0
-            && outage::newest(state, other).is_some_and(|o| o.status == Status::Failing)
-            && !seems_over(other)
+            && other.is_ongoing()
+            && outage::of(state, other).is_some_and(|outage| is_failing(other, &outage))
     });
     let name = |other: &EpisodeRecord| {
         let found = other.evidence.as_ref().and_then(|evidence| evidence.problem.as_ref());
@@ -49,7 +49,7 @@ pub fn still_failing(state: &State, episode: &EpisodeRecord) -> Option<String> {
 
 /// What the title of an episode says after its subject, as of its firing: ` is down from eu`.
 pub fn predicate(episode: &EpisodeRecord) -> Option<String> {
-    let parts = problem::describe(episode, episode.evidence.as_ref()?, None, LocalTime::UTC);
+    let parts = problem::at_firing(episode, episode.evidence.as_ref()?);
     let headline = if episode.resolved_at_us == 0 { parts.present } else { parts.past };
     headline.strip_prefix(&problem::subject(episode)).map(str::to_owned)
 }

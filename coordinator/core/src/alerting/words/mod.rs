@@ -9,6 +9,7 @@ mod clock;
 mod context;
 pub mod copies;
 mod doubt;
+mod down;
 mod fact;
 mod finding;
 mod group;
@@ -30,10 +31,10 @@ pub use super::conditions::findings::shared_part;
 use crate::alerting::alerts::failure::{self, HasFailure};
 use crate::alerting::alerts::regional;
 use crate::alerting::conditions::evidence;
-use crate::alerting::outages::outage::{self, Outage, Status};
+use crate::alerting::outages::outage::{self, Outage, Status, Story};
 use crate::state::State;
 pub use fact::{Fact, FactKind};
-use group::seems_over;
+use group::{is_failing, seems_over};
 pub use group::{predicate, still_failing};
 pub use mark::marked;
 pub use problem::{DISPLAY_NAME, since_us, subject};
@@ -50,7 +51,7 @@ const RUNBOOK: &str = "runbook_url";
 /// Everything that is said about an alert.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Words {
-    /// The state of things without numbers: `checkout is failing`, `checkout has recovered`.
+    /// The state of things without numbers: `checkout is failing`, `checkout is recovering`.
     pub headline: String,
     /// The title: the headline, how bad it is, and why.
     pub summary: String,
@@ -60,6 +61,8 @@ pub struct Words {
     pub heading: String,
     /// For a resolve: what still fails in the same incident. It leads the title of a message.
     pub still_failing: Option<String>,
+    /// For a resolved alert: the zones that have not recovered.
+    pub unrecovered_zones: Option<String>,
     /// The lines of the description.
     pub facts: Vec<Fact>,
     /// How to undo the change that most likely caused the problem.
@@ -83,12 +86,14 @@ pub fn of(state: &State, episode: &EpisodeRecord) -> Words {
 
 /// Like [`of`], for a reader in another time zone.
 pub fn in_time_zone(state: &State, episode: &EpisodeRecord, zone: LocalTime<'_>) -> Words {
-    let outage = outage::of(state, episode);
+    let story = outage::story(state, episode).unwrap_or_default();
+    let outage = story.outage();
+    let unrecovered = Vec::from_iter(story.unrecovered_zones.iter().cloned());
     let is_resolved = episode.resolved_at_us != 0;
     let mut own = episode.annotations.clone();
     own.retain(|name, _| !episode.written_for_older.contains(name));
     let mut words = match &episode.evidence {
-        Some(evidence) => from_evidence(state, episode, evidence, outage, &own, zone),
+        Some(evidence) => from_evidence(state, episode, evidence, (&story, outage), &own, zone),
         None => from_stored_texts(episode, &mut own),
     };
     if let Some(text) = own.get(DESCRIPTION) {
@@ -103,7 +108,7 @@ pub fn in_time_zone(state: &State, episode: &EpisodeRecord, zone: LocalTime<'_>)
         (words.next_step, words.rollback) = (next_step.clone(), None);
     }
     if let Some(outage) = outage {
-        say_status(&mut words, episode, &outage, state, zone);
+        say_status(&mut words, episode, &outage, &unrecovered, state, zone);
     }
     if words.summary.trim().is_empty() {
         words.summary = format!("{}/{}", episode.slo, episode.rule);
@@ -115,8 +120,14 @@ pub fn in_time_zone(state: &State, episode: &EpisodeRecord, zone: LocalTime<'_>)
     };
     if is_resolved {
         own.remove(NEXT_STEP);
-        say_resolved(&mut words, episode, outage, own.contains_key(SUMMARY));
-        say_unrecovered_zones(&mut words, episode, state);
+        (words.rollback, words.next_step) = (None, String::new());
+        words.facts.retain(|fact| fact.kind != FactKind::Meanwhile);
+        if unrecovered.is_empty() || episode.ending() != Ending::Recovered {
+            say_resolved(&mut words, episode, outage, own.contains_key(SUMMARY));
+        } else {
+            say_unrecovered_zones(&mut words, &unrecovered);
+            own.remove(SUMMARY);
+        }
         say_prober_removed(&mut words, episode, state);
         if let Some(title) = say_unrepaired(&mut words, episode) {
             own.entry(SUMMARY.to_owned()).and_modify(|summary| *summary = title);
@@ -144,7 +155,7 @@ pub fn firing_word(episode: &EpisodeRecord) -> Option<&'static str> {
 /// Returns the title that an episode had when it fired.
 pub fn summary_at_firing(episode: &EpisodeRecord) -> String {
     let Some(evidence) = &episode.evidence else { return episode.summary.clone() };
-    let parts = problem::describe(episode, evidence, None, LocalTime::UTC);
+    let parts = problem::at_firing(episode, evidence);
     parts.summary(&parts.present)
 }
 
@@ -161,16 +172,17 @@ fn from_evidence(
     state: &State,
     episode: &EpisodeRecord,
     stored: &AlertEvidence,
-    outage: Option<Outage>,
+    (story, outage): (&Story, Option<Outage>),
     own: &BTreeMap<String, String>,
     zone: LocalTime<'_>,
 ) -> Words {
-    let is_present = episode.resolved_at_us == 0
-        && outage.is_none_or(|o| o.status == Status::Failing)
-        && !seems_over(episode);
+    let is_present =
+        episode.resolved_at_us == 0 && outage.is_none_or(|outage| is_failing(episode, &outage));
     let present = if is_present { evidence::present(state, episode) } else { None };
-    let evidence = present.as_ref().unwrap_or(stored);
-    let mut parts = problem::describe(episode, evidence, Some(state).filter(|_| is_present), zone);
+    let past = zones::with_all_failed(stored, &story.failed_zones);
+    let evidence = present.as_ref().unwrap_or(&past);
+    let current = Some(state).filter(|_| is_present);
+    let mut parts = problem::describe(episode, evidence, outage, current, zone);
     let began_us = outage.map(|outage| outage.start_us).or(problem::since_us(episode));
     let start_us = began_us.unwrap_or(episode.fired_at_us);
     // The stored evidence of an alert that a later incident took over is about another outage.
@@ -181,8 +193,10 @@ fn from_evidence(
     }
     let observed = evidence.observed.as_ref().filter(|_| !is_outdated);
     let around = evidence.context.as_ref().filter(|_| !is_taken_over);
+    // A change can be the cause of a failure that has grown or returned.
+    let changed_us = outage::own_start_us(episode).unwrap_or(start_us);
     let (mut facts, rollback) =
-        around.map(|c| context::describe(c, start_us, episode.fired_at_us)).unwrap_or_default();
+        around.map(|c| context::describe(c, changed_us, episode.fired_at_us)).unwrap_or_default();
     if began_us.is_some() {
         facts.push(FactKind::Since.with(since(episode, start_us, outage, state, zone)));
     }
@@ -285,15 +299,18 @@ fn say_status(
     words: &mut Words,
     episode: &EpisodeRecord,
     outage: &Outage,
+    unrecovered: &[String],
     state: &State,
     zone: LocalTime<'_>,
 ) {
     let (subject, length) = (problem::subject(episode), outage.length_text());
     let fired = episode.evidence.as_ref().and_then(|evidence| evidence.problem.as_ref());
     let has_runs = !matches!(fired, Some(Problem::Burn(burn)) if burn.probe.is_empty());
-    let silent = zones::still_failing(state, episode);
+    let observed = episode.evidence.as_ref().and_then(|evidence| evidence.observed.as_ref());
+    let is_regional = observed.is_some_and(|observed| !observed.failing_zones.is_empty());
+    let silent = if is_regional { zones::list(unrecovered) } else { String::new() };
     let (headline, detail, consequence) = match outage.status {
-        Status::Failing if seems_over(episode) => {
+        Status::Failing if seems_over(episode, outage) => {
             let last = clock::moment(state, zone, outage.last_bad_us);
             let detail =
                 format!("the latest runs are good, after a problem of {length} until {last}");
@@ -311,9 +328,9 @@ fn say_status(
         Status::Recovered { since_us } => {
             (words.rollback, words.next_step) = (None, String::new());
             let since = clock::moment(state, zone, since_us);
-            let detail = format!("good since {since}, after a problem of {length}");
+            let detail = format!("no failure since {since}, after a problem of {length}");
             let consequence = "the alert resolves if the runs stay good";
-            (format!("{subject} has recovered"), detail, consequence)
+            (format!("{subject} is recovering"), detail, consequence)
         }
         Status::Unknown if !has_runs => {
             let last = clock::moment(state, zone, outage.last_bad_us);
@@ -340,8 +357,6 @@ fn say_status(
 
 /// Rewrites the words about an episode that has resolved.
 fn say_resolved(words: &mut Words, episode: &EpisodeRecord, outage: Option<Outage>, is_own: bool) {
-    (words.rollback, words.next_step) = (None, String::new());
-    words.facts.retain(|fact| fact.kind != FactKind::Meanwhile);
     if is_own {
         words.heading = format!("RESOLVED: {}", words.summary);
         return;
@@ -357,7 +372,7 @@ fn say_resolved(words: &mut Words, episode: &EpisodeRecord, outage: Option<Outag
     }
     let since_us = problem::since_us(episode);
     let open_us = (episode.resolved_at_us - since_us.unwrap_or(episode.fired_at_us)).max(0) as u64;
-    let lasted = outage.map_or_else(|| duration(open_us), lasted);
+    let lasted = outage.map_or_else(|| duration(open_us), |outage| outage.length_text());
     let was = std::mem::take(&mut words.summary);
     if outage.is_some() || since_us.is_some() {
         words.summary = format!("resolved after {lasted}: {was}");
@@ -376,19 +391,14 @@ fn say_resolved(words: &mut Words, episode: &EpisodeRecord, outage: Option<Outag
     }
 }
 
-/// Names the zones that have not recovered. If none has, they were only outvoted.
-fn say_unrecovered_zones(words: &mut Words, episode: &EpisodeRecord, state: &State) {
-    let failing = zones::still_failing(state, episode);
-    if failing.is_empty() || episode.ending() != Ending::Recovered {
-        return;
-    }
-    let caveat = format!("; no recovery was seen from {failing} yet");
-    words.summary += &caveat;
-    words.heading += &caveat;
-    let observed = episode.evidence.as_ref().and_then(|evidence| evidence.observed.as_ref());
-    if observed.is_some_and(|observed| zones::list(&observed.failing_zones) == failing) {
-        words.heading = words.heading.replacen("RESOLVED", "ENDED", 1);
-    }
+/// Rewrites the words about an alert that has resolved although these zones have not recovered. Its
+/// outage is not over, so it has no length.
+fn say_unrecovered_zones(words: &mut Words, zones: &[String]) {
+    let failing = zones::list(zones);
+    let text = format!("{}; no recovery was seen from {failing} yet", words.summary);
+    words.summary = format!("ended: {text}");
+    words.heading = format!("ENDED: {text}");
+    words.unrecovered_zones = Some(failing);
 }
 
 /// Rewrites the words about a silent prober that was deleted or forgotten, and has not returned.
@@ -402,12 +412,6 @@ fn say_prober_removed(words: &mut Words, episode: &EpisodeRecord, state: &State)
         words.summary.clone_from(&words.headline);
         words.heading = format!("ENDED: {}", words.summary);
     }
-}
-
-/// How long users had the problem. Requests can also have failed between the periods of bad runs.
-fn lasted(outage: Outage) -> String {
-    let whole = Outage { relapses: 0, pauses_us: 0, ..outage }.length_text();
-    if outage.relapses == 0 { whole } else { format!("{whole}, on and off") }
 }
 
 /// Rewrites the words about an episode that has ended without a recovery, and returns their title.

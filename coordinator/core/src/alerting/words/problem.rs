@@ -1,7 +1,6 @@
 //! Words for each kind of problem: what is broken, how badly, why, and what to do.
 
 use probity_proto::check::CheckName;
-use probity_proto::run_steps::RunStep;
 use probity_proto::text::printable;
 use probity_proto::times::{LocalTime, duration, exact};
 use probity_proto::units;
@@ -10,13 +9,11 @@ use probity_proto::v1::alert_evidence::{
 };
 use probity_proto::v1::*;
 
-use super::{clock, copies, doubt, overload, warning, zones};
+use super::{clock, copies, doubt, down, overload, warning, zones};
 use crate::alerting::built_in::blind::lacks_network;
-use crate::alerting::outages::subjects;
+use crate::alerting::outages::outage::{self, Outage};
 use crate::alerting::{AlertSource, HasSource};
-use crate::checks::looks;
-use crate::slo::{self, bad_runs};
-
+use crate::slo;
 use crate::slo::buckets::scaled;
 use crate::slo::impossible::IMPOSSIBLE;
 use crate::slo::partial::PARTIAL;
@@ -42,7 +39,7 @@ pub(super) struct Parts {
 }
 
 impl Parts {
-    fn of_state(subject: &str, state: &str) -> Parts {
+    pub(super) fn of_state(subject: &str, state: &str) -> Parts {
         let (present, past) = (format!("{subject} is {state}"), format!("{subject} was {state}"));
         Parts { present, past, ..Parts::default() }
     }
@@ -92,11 +89,17 @@ pub fn subject(episode: &EpisodeRecord) -> String {
     }
 }
 
+/// Describes a problem as it was when its alert fired.
+pub(super) fn at_firing(episode: &EpisodeRecord, evidence: &AlertEvidence) -> Parts {
+    describe(episode, evidence, outage::as_stored(episode), None, LocalTime::UTC)
+}
+
 /// Describes a problem. With a `state`, the parts are about its present. Without, they are about
 /// the moment at which the alert fired.
 pub(super) fn describe(
     episode: &EpisodeRecord,
     evidence: &AlertEvidence,
+    outage: Option<Outage>,
     state: Option<&State>,
     zone: LocalTime<'_>,
 ) -> Parts {
@@ -107,7 +110,9 @@ pub(super) fn describe(
     let observed = evidence.observed.clone().unwrap_or_default();
     let present = match &evidence.problem {
         Some(Problem::Down(_)) => {
-            return down(episode, state, &subject, &observed, show_runs).in_zones(&observed);
+            let parts = down::describe(episode, outage, state, &observed, zone);
+            let next_step = if parts.next_step.is_empty() { show_runs } else { parts.next_step };
+            return Parts { next_step, ..parts }.in_zones(&observed);
         }
         Some(Problem::Slow(counted)) => {
             return slow(&subject, counted, show_runs).in_zones(&observed);
@@ -200,7 +205,7 @@ pub fn since_us(episode: &EpisodeRecord) -> Option<i64> {
 }
 
 /// Names the reasons of bad runs. A wrong HTTP status is named by its number.
-fn reasons(observed: &Observed) -> String {
+pub(super) fn reasons(observed: &Observed) -> String {
     let status = observed.run.as_ref().map_or(0, |run| run.http_status);
     let name = |reason: Reason| match reason == Reason::StatusMismatch && status != 0 {
         true => format!("status {status}"),
@@ -211,65 +216,6 @@ fn reasons(observed: &Observed) -> String {
 
 fn percent(part: u64, whole: u64) -> u64 {
     scaled(100, part, whole.max(1)).clamp(1, 100)
-}
-
-/// Whether second looks see that a share of the requests works.
-fn has_share(episode: &EpisodeRecord, state: Option<&State>, observed: &Observed) -> bool {
-    let Some(state) = state else {
-        let mut repeats = observed.looks.iter().filter_map(|look| look.look.as_ref()?.repeats);
-        return repeats.any(Repeats::fails_partly);
-    };
-    let checks = subjects::checks_of(state, &episode.namespace, episode.source());
-    checks.first().is_some_and(|check| looks::fails_partly(state, &check.check))
-}
-
-fn down(
-    episode: &EpisodeRecord,
-    state: Option<&State>,
-    subject: &str,
-    observed: &Observed,
-    next_step: String,
-) -> Parts {
-    if let Some(parts) = lapsed_domain(subject, observed) {
-        return parts;
-    }
-    let runs = episode.outage.unwrap_or_default();
-    let failed = runs.bad;
-    let is_partial =
-        !observed.from_job && bad_runs::is_partial(&runs) || has_share(episode, state, observed);
-    let all = failed + runs.good_between + runs.good_after;
-    let mut outlook = match observed.probers_bad == observed.probers_assigned {
-        _ if is_partial => format!("{failed} of {all} runs have failed so far"),
-        true if observed.from_job => format!("bad runs in a row: {failed}"),
-        true if all == failed => format!("each run fails, {failed} so far"),
-        true | false if failed == 1 => "1 run has failed so far".to_owned(),
-        true | false => format!("{failed} runs have failed so far"),
-    };
-    // The title has the status already.
-    let says_more = |run: &&RunDetail| {
-        !run.message.is_empty() && run.message != format!("{}, want 200-299", reasons(observed))
-    };
-    if let Some(run) = observed.run.as_ref().filter(says_more) {
-        outlook += &format!("; {}", run.message);
-    }
-    let keeps_returning = is_partial
-        && (observed.probers_bad == observed.probers_assigned
-            || !observed.failing_zones.is_empty());
-    let state = if keeps_returning { "failing" } else { "down" };
-    Parts { outlook, why: reasons(observed), next_step, ..Parts::of_state(subject, state) }
-}
-
-/// The site of such a domain may still work, so the words do not call it down.
-fn lapsed_domain(subject: &str, observed: &Observed) -> Option<Parts> {
-    let run = observed.run.as_ref()?;
-    if run.reason().step() != Some(RunStep::Registration) {
-        return None;
-    }
-    Some(Parts {
-        extent: printable(&run.message).into_owned(),
-        next_step: "ask the registrar; the prober asks the registry again each hour".to_owned(),
-        ..Parts::of_state(subject, "at risk")
-    })
 }
 
 fn slow(subject: &str, counted: &Slow, next_step: String) -> Parts {

@@ -1,5 +1,6 @@
 //! Words about zones and their probers.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use probity_proto::text::printable;
@@ -109,19 +110,20 @@ pub(super) fn prober_silent(
     )
 }
 
-/// The zones that an alert has named, and whose failure of that time has not ended. Can be empty.
-pub(super) fn still_failing(state: &State, episode: &EpisodeRecord) -> String {
-    let observed = episode.evidence.as_ref().and_then(|evidence| evidence.observed.as_ref());
-    let mut named = observed.map(|observed| observed.failing_zones.clone()).unwrap_or_default();
-    named.retain(|name| {
-        let checks = subjects::checks_of(state, &episode.namespace, episode.source());
-        let mut zones = checks.into_iter().filter_map(|check| record::find(check, name));
-        zones.any(|zone| {
-            (1..=episode.fired_at_us).contains(&zone.failing_since_us)
-                || zone.removed_at_us >= episode.fired_at_us.max(1)
-        })
-    });
-    list(&named)
+/// Adds the zones to which a failure has moved since its evidence was stored, or from which it came.
+pub(super) fn with_all_failed<'a>(
+    stored: &'a AlertEvidence,
+    failed: &BTreeSet<String>,
+) -> Cow<'a, AlertEvidence> {
+    let mut evidence = Cow::Borrowed(stored);
+    if stored.observed.as_ref().is_some_and(|o| o.working_zones.iter().any(|z| failed.contains(z)))
+        && let Some(observed) = &mut evidence.to_mut().observed
+    {
+        let moved = observed.working_zones.extract_if(.., |zone| failed.contains(zone));
+        observed.failing_zones.extend(moved);
+        observed.failing_zones.sort_unstable();
+    }
+    evidence
 }
 
 /// Names the failing zones whose last results stand, because they have no prober now.

@@ -49,7 +49,7 @@ pub(in crate::fleet) fn count(state: &mut State, row: &ReportRow) {
         recency::on_slots(state, &span);
         let is_spared = comparison::is_spared(state, &a) || flapping::is_spared(state, &span);
         if span.reason == Reason::Good || !is_spared {
-            history::on_extra_run(state, &a, at_us, span.reason);
+            history::on_extra_run(state, &a, at_us, (span.reason, span.slower_than));
         }
         probe_alerts::on_slots(state, &span);
         outages::results::on_slots(state, &span);

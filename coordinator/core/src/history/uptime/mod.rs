@@ -3,17 +3,17 @@
 //! A result stands until the next one of its prober. At each moment, a check is down by the share
 //! of its zones that fail. So neither the interval nor the number of probers changes the sums.
 //!
-//! Probers report at different moments, so their results first wait in a timeline (`timeline.rs`).
-//! The sweep *settles* its older part (`settle.rs`) into sums and outages (`times.rs`), which go
+//! Probers report at different moments, so their results first wait as streaks (`../streaks.rs`).
+//! The sweep *settles* the older ones (`settle.rs`) into sums and outages (`times.rs`), which go
 //! into the segments. A reader settles a copy of the rest.
 
+mod last_release;
 mod results;
 mod settle;
-mod timeline;
 mod times;
 
 pub use results::on_extra_run;
 pub(super) use results::{on_slots, take_back};
-pub(super) use settle::{Future, read_open, take_settled};
+pub(super) use settle::{read_open, take_settled};
 pub(super) use times::is_lane;
 pub use times::{DownSpan, TimeCell, Times};

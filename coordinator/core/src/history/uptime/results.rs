@@ -1,49 +1,61 @@
-//! Adds the results of runs to the timeline of their check.
+//! Adds the results of runs to the latest streaks of their check.
 
-use std::ops::{Range, RangeInclusive};
+use std::ops::Range;
 
 use probity_proto::reason::Class;
 use probity_proto::v1::*;
-use probity_proto::zone;
+use probity_proto::{slots, zone};
 
 use super::settle::settle;
-use super::timeline::{Stretch, Timeline};
 use crate::checks::assign::{self, SlotSpan};
 use crate::history::records::{ensure_record, probe_of};
+use crate::history::streaks::{Latest, Outcome, Streak};
 use crate::maintenance;
-use crate::state::State;
+use crate::state::{Rule, State};
 
-/// With more ended stretches, the older half is settled at once. This limits the work for a row.
-const STRETCHES_MAX: usize = 96;
+/// With more ended streaks, the older half is settled at once. This limits the work for a row.
+const STREAKS_MAX: usize = 96;
 
-/// Adds planned runs. Time in which runs are missed or excused counts for nothing.
+/// Adds planned runs. Time in which runs are missed counts for nothing.
 pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
-    let a = span.assignment;
-    let schedule = assign::schedule(a);
-    let add_slots = |state: &mut State, slots: Range<u64>| {
+    let Some(outcome) = outcome_of(span) else { return };
+    let add_slots = |state: &mut State, slots: Range<u64>, outcome| {
         if !slots.is_empty() {
-            add(state, a, schedule.due(slots.start)..=schedule.due(slots.end - 1), span.reason);
+            let count = slots.end - slots.start;
+            add(state, &SlotSpan { first_n: slots.start, count, ..*span }, outcome);
         }
     };
     let mut next_n = span.first_n;
-    if span.reason.class() == Class::Bad
-        && let Some(probe) = probe_of(state, &a.check)
+    if outcome == Outcome::Bad
+        && let Some(probe) = probe_of(state, &span.assignment.check)
     {
         for excused in maintenance::excluded_slots(state, probe, span) {
-            add_slots(state, next_n..excused.start);
+            add_slots(state, next_n..excused.start, outcome);
             next_n = excused.end;
+            add_slots(state, excused, Outcome::Excused);
         }
     }
-    add_slots(state, next_n..span.first_n + span.count);
+    add_slots(state, next_n..span.first_n + span.count, outcome);
 }
 
-/// Adds a run outside the schedule to the uptime. It changes no count of runs.
-pub fn on_extra_run(state: &mut State, a: &AssignmentRecord, at_us: i64, reason: Reason) {
-    let is_excused = reason.class() == Class::Bad
+/// Adds a run outside the schedule. It changes no count of scheduled runs.
+pub fn on_extra_run(state: &mut State, a: &AssignmentRecord, at_us: i64, run: (Reason, u32)) {
+    let (reason, slower_than) = run;
+    let first_n = slots::extra_n(at_us);
+    let span = SlotSpan { assignment: a, first_n, count: 1, reason, slower_than };
+    let Some(outcome) = outcome_of(&span) else { return };
+    let is_excused = outcome == Outcome::Bad
         && probe_of(state, &a.check)
             .is_some_and(|probe| maintenance::excludes(state, probe, &a.check, at_us));
-    if !is_excused {
-        add(state, a, at_us..=at_us, reason);
+    add(state, &span, if is_excused { Outcome::Excused } else { outcome });
+}
+
+fn outcome_of(span: &SlotSpan<'_>) -> Option<Outcome> {
+    let exceeded = span.assignment.thresholds_us.iter().take(span.slower_than as usize).next_back();
+    match span.reason.class() {
+        Class::Good => Some(exceeded.map_or(Outcome::Good, |limit_us| Outcome::Slow(*limit_us))),
+        Class::Bad => Some(Outcome::Bad),
+        Class::Missed => None,
     }
 }
 
@@ -51,59 +63,64 @@ pub fn on_extra_run(state: &mut State, a: &AssignmentRecord, at_us: i64, reason:
 pub(crate) fn take_back(state: &mut State, a: &AssignmentRecord, from_us: i64) {
     let record = state.open_history.get_mut(&a.check);
     let Some(record) = record.filter(|record| !record.timeline.is_empty()) else { return };
-    let mut timeline = Timeline::read(&record.timeline);
-    let own = timeline.stretches.iter_mut().filter(|stretch| stretch.prober == a.prober.as_bytes());
-    own.for_each(|stretch| stretch.end_at(from_us));
-    record.timeline = timeline.write();
+    let mut latest = Latest::read(&record.timeline);
+    let own = latest.streaks.iter_mut().filter(|streak| streak.prober == a.prober.as_bytes());
+    own.for_each(|streak| streak.end_at(from_us));
+    record.timeline = latest.write();
 }
 
-fn add(state: &mut State, a: &AssignmentRecord, runs_us: RangeInclusive<i64>, reason: Reason) {
-    if reason.class() == Class::Missed || !ensure_record(state, &a.check) {
+fn add(state: &mut State, span: &SlotSpan<'_>, outcome: Outcome) {
+    let a = span.assignment;
+    let is_current = state.follows(Rule::Periods);
+    if outcome == Outcome::Excused && !is_current || !ensure_record(state, &a.check) {
         return;
     }
     let Some(record) = state.open_history.get(&a.check) else { return };
     let prober = state.probers.get(&a.prober);
-    let (from_us, last_us) = runs_us.into_inner();
-    let new = Stretch {
+    let mut new = Streak {
         prober: a.prober.as_bytes(),
         label: prober.and_then(|p| p.labels.get(zone::LABEL)).map_or(&[], String::as_bytes),
         zone: prober.map_or("", zone::of).as_bytes(),
-        is_bad: reason.class() == Class::Bad,
-        from_us,
-        last_us,
-        until_us: last_us.saturating_add_unsigned(a.interval_us),
+        outcome,
+        runs: span.count,
+        is_dense: span.is_extra(),
+        from_us: span.first_us(),
+        last_us: span.last_us(),
+        until_us: span.last_us().saturating_add_unsigned(a.interval_us),
     };
-    let mut timeline = Timeline::read(&record.timeline);
-    let mut surplus_us = None;
-    if timeline.add(new) {
-        end_former_probers(state, &a.check, &mut timeline, from_us);
-        surplus_us = surplus_until_us(&timeline, state.now());
+    if !is_current {
+        new = super::last_release::without_counts(new);
     }
-    let timeline = timeline.write();
+    let mut latest = Latest::read(&record.timeline);
+    let mut surplus_us = None;
+    if latest.add(new) {
+        end_former_probers(state, &a.check, &mut latest, new.from_us);
+        surplus_us = surplus_until_us(&latest, state.now());
+    }
+    let timeline = latest.write();
     let Some(record) = state.open_history.get_mut(&a.check) else { return };
     record.timeline = timeline;
     if let Some(until_us) = surplus_us {
-        settle(record, until_us);
+        settle(state, &a.check, until_us);
     }
 }
 
 /// The last result of a prober that has left the check stands only until another prober has news.
-fn end_former_probers(state: &State, check: &str, timeline: &mut Timeline<'_>, at_us: i64) {
-    for stretch in timeline.stretches.iter_mut().filter(|s| s.last_us < at_us && at_us < s.until_us)
-    {
+fn end_former_probers(state: &State, check: &str, latest: &mut Latest<'_>, at_us: i64) {
+    for streak in latest.streaks.iter_mut().filter(|s| s.last_us < at_us && at_us < s.until_us) {
         let mut own =
-            assign::of_check(state, check).filter(|a| a.prober.as_bytes() == stretch.prober);
+            assign::of_check(state, check).filter(|a| a.prober.as_bytes() == streak.prober);
         if !own.any(|a| a.until_us == 0 || a.until_us > at_us) {
-            stretch.end_at(at_us);
+            streak.end_at(at_us);
         }
     }
 }
 
-/// Until when a timeline must be settled, if it has grown too long.
-fn surplus_until_us(timeline: &Timeline<'_>, now: i64) -> Option<i64> {
-    let ends = timeline.stretches.iter().map(|stretch| stretch.until_us);
+/// Until when the streaks must be settled, if there are too many.
+fn surplus_until_us(latest: &Latest<'_>, now: i64) -> Option<i64> {
+    let ends = latest.streaks.iter().map(|streak| streak.until_us);
     let mut ends: Vec<i64> = ends.filter(|end_us| *end_us <= now).collect();
-    if ends.len() <= STRETCHES_MAX {
+    if ends.len() <= STREAKS_MAX {
         return None;
     }
     ends.sort_unstable();

@@ -1,54 +1,97 @@
-//! Turns the timeline of a check into times for each bucket, and into outages.
+//! Turns the latest streaks of a check into times for each bucket, and stores the outages that the
+//! evaluator finds in them.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use probity_evaluator::timeline::{self, Extent, GAP_US_MAX, Timeline, overlap, union};
 use probity_proto::times::{HOUR_US, MINUTE_US};
 use probity_proto::v1::OpenHistoryRecord;
 
-use super::timeline::{Stretch, Timeline};
+use super::last_release;
 use super::times::{DownSpan, TimeCell, Times};
 use crate::history::coding::{put_field, take_field};
 use crate::history::open::ZONES_MAX;
+use crate::history::past;
+use crate::history::streaks::{self, Latest, Outcome, Streak};
 use crate::history::tier::Tier;
+use crate::state::{Rule, State};
 
 /// For this long and two intervals, another prober can add its results, or turn out to be sick.
 const OPEN_US: i64 = 15 * MINUTE_US;
 /// The outages of one check between two sweeps of a tier. Further ones are joined with the last.
 const OUTAGES_MAX: usize = 100;
-/// An outage continues across a time without results, such as a restart, of at most this length.
-const GAP_US_MAX: i64 = HOUR_US;
-/// If the failing probers fall silent, good runs of any other end their outage after this long.
-const OVERDUE_US_MAX: i64 = 2 * MINUTE_US;
 const WHOLE_PPM: i64 = 1_000_000;
 
-/// Whether a check can get further results.
-#[derive(Debug, Clone, Copy)]
-pub(crate) enum Future {
-    Runs { interval_us: u64 },
-    Deleted,
+/// The times in which at least one zone failed as a whole.
+#[derive(Debug, Default)]
+pub(super) struct Outages {
+    /// Those with results, oldest first.
+    pub(super) times_us: Vec<Range<i64>>,
+    /// The times without results between them.
+    pub(super) gaps_us: Vec<Range<i64>>,
+    /// Whether a further bad run would continue the last one.
+    pub(super) is_ongoing: bool,
+    /// Whether the parts in which all runs failed are stored too.
+    pub(super) has_full_parts: bool,
+}
+
+impl Outages {
+    fn of(timeline: &Timeline) -> Outages {
+        let whole = || timeline.failures().iter().filter(|f| f.extent == Extent::Zone);
+        let times_us = union(whole().map(|failure| failure.time_us.clone()));
+        let with_gaps = timeline.outages_of_zones(1).into_iter().map(|time| (time, 1));
+        Outages {
+            gaps_us: overlap(with_gaps.chain(times_us.iter().map(|time| (time.clone(), -1))), 1),
+            is_ongoing: times_us.last().is_some_and(|last| {
+                whole().any(|f| f.time_us.end > last.start && timeline.is_ongoing(f))
+            }),
+            has_full_parts: true,
+            times_us,
+        }
+    }
+
+    fn contain(&self, at_us: i64) -> bool {
+        let position = self.times_us.partition_point(|time| time.end <= at_us);
+        self.times_us.get(position).is_some_and(|time| time.start <= at_us)
+    }
+}
+
+/// The streaks that count for the uptime, and what follows from them.
+struct Counted<'a> {
+    streaks: Vec<Streak<'a>>,
+    /// The time for which each streak stands.
+    standing: Vec<Range<i64>>,
+    outages: Outages,
+}
+
+impl<'a> Counted<'a> {
+    fn of(latest: &Latest<'a>) -> Counted<'a> {
+        let mut streaks = latest.streaks.clone();
+        streaks.retain(|streak| streak.outcome != Outcome::Excused);
+        let (converted, _) =
+            streaks::for_builder(&streaks, |outcome| outcome == Outcome::Bad, Streak::is_outage);
+        let standing = timeline::standing(&converted);
+        Counted { streaks, standing, outages: Outages::of(&Timeline::of(converted)) }
+    }
 }
 
 /// Settles what is old enough, and takes the times of one tier out of the record.
-pub(crate) fn take_settled(
-    record: &mut OpenHistoryRecord,
-    tier: Tier,
-    future: Future,
-    now: i64,
-) -> Times {
-    match future {
-        Future::Runs { interval_us } => {
-            // The clock does not count: after a time without coordinators, all reports are late.
-            let stretches = Timeline::read(&record.timeline).stretches;
-            let newest_us = stretches.iter().map(|s| s.last_us).max().unwrap_or(0).min(now);
-            let open_us = OPEN_US.saturating_add_unsigned(interval_us.saturating_mul(2));
-            settle(record, newest_us.saturating_sub(open_us) / HOUR_US * HOUR_US);
-        }
-        Future::Deleted => {
-            settle(record, now);
-            record.timeline = Vec::new();
-        }
+pub(crate) fn take_settled(state: &mut State, check: &str, tier: Tier) -> Times {
+    let now = state.now();
+    let Some(record) = state.open_history.get(check) else { return Times::default() };
+    let mut until_us = now;
+    let mut dropped_until_us = i64::MAX;
+    if let Some(check) = state.checks.get(check) {
+        // The clock does not count: after a time without coordinators, all reports are late.
+        let streaks = Latest::read(&record.timeline).streaks;
+        let newest_us = streaks.iter().map(|s| s.last_us).max().unwrap_or(0).min(now);
+        let open_us = OPEN_US.saturating_add_unsigned(check.interval_us.saturating_mul(2));
+        until_us = newest_us.saturating_sub(open_us) / HOUR_US * HOUR_US;
+        dropped_until_us = until_us;
     }
+    settle_and_drop(state, check, until_us, dropped_until_us);
+    let Some(record) = state.open_history.get_mut(check) else { return Times::default() };
     let mut tiers = read_tiers(&record.times);
     let taken = std::mem::take(&mut tiers[tier.id as usize]);
     record.times = write_tiers(&tiers);
@@ -58,48 +101,42 @@ pub(crate) fn take_settled(
 /// The times of a record until `now`, with those that are not settled yet.
 pub(crate) fn read_open(record: &OpenHistoryRecord, tier: Tier, now: i64) -> Times {
     let mut times = std::mem::take(&mut read_tiers(&record.times)[tier.id as usize]);
-    let timeline = Timeline::read(&record.timeline);
-    count(&mut times, tier, &timeline, now);
-    times.is_ongoing = times.outages.last().is_some_and(|last| is_ongoing(last, &timeline, now));
+    let latest = Latest::read(&record.timeline);
+    let counted = Counted::of(&latest);
+    count(&mut times, tier, &counted, latest.settled_us..now);
+    let is_recent = |last: &DownSpan| now - last.until_ms * 1_000 <= GAP_US_MAX;
+    times.is_ongoing = counted.outages.is_ongoing && times.outages.last().is_some_and(is_recent);
     times
 }
 
-/// Whether an outage ends only because its results do, and a further bad run would continue it.
-fn is_ongoing(outage: &DownSpan, timeline: &Timeline<'_>, now: i64) -> bool {
-    let all = timeline.aligned();
-    let end_us = outage.until_ms * 1_000;
-    let has_recovered = |zone: &[u8]| {
-        all.iter().filter(|s| !s.is_bad).any(|good| {
-            (good.zone == zone && good.from_us >= end_us)
-                || good.last_us - good.from_us.max(end_us) > OVERDUE_US_MAX
-        })
-    };
-    let mut last = all.iter().filter(|s| s.until_us.min(now) / 1_000 == outage.until_ms);
-    now - end_us <= GAP_US_MAX && last.any(|s| s.is_bad && !has_recovered(s.zone))
+/// Moves the time before `until_us` from the latest streaks into the times.
+pub(super) fn settle(state: &mut State, check: &str, until_us: i64) {
+    settle_and_drop(state, check, until_us, until_us);
 }
 
-/// Whether bad runs follow an outage of their zone without a good run in between. After a restart
-/// or an edit, a single one is then enough.
-fn resumes_outage(next: &Stretch<'_>, all: &[Stretch<'_>]) -> bool {
-    let earlier = || all.iter().filter(|s| s.zone == next.zone && s.from_us < next.from_us);
-    let last_good_us = earlier().filter(|s| !s.is_bad).map(|s| s.last_us).max();
-    let mut open = earlier().filter(|s| s.is_outage() && Some(s.last_us) > last_good_us);
-    next.is_bad && open.any(|s| (0..=GAP_US_MAX).contains(&(next.from_us - s.until_us)))
-}
-
-/// Moves the time before `until_us` from the timeline into the times.
-pub(super) fn settle(record: &mut OpenHistoryRecord, until_us: i64) {
-    let mut timeline = Timeline::read(&record.timeline);
-    if timeline.stretches.is_empty() || until_us <= timeline.settled_us {
-        return;
+/// A deleted check drops all its streaks, which `i64::MAX` stands for.
+fn settle_and_drop(state: &mut State, check: &str, until_us: i64, dropped_until_us: i64) {
+    let is_current = state.follows(Rule::Periods);
+    let Some(record) = state.open_history.get_mut(check) else { return };
+    let mut latest = Latest::read(&record.timeline);
+    let dropped = streaks::write(latest.streaks.iter().filter(|s| s.until_us <= dropped_until_us));
+    if !latest.streaks.is_empty() && until_us > latest.settled_us {
+        let mut counted = Counted::of(&latest);
+        if !is_current {
+            counted.outages = last_release::outages(&counted.streaks, &counted.standing);
+        }
+        let mut tiers = read_tiers(&record.times);
+        for (tier, times) in Tier::ALL.into_iter().zip(&mut tiers) {
+            count(times, tier, &counted, latest.settled_us..until_us);
+        }
+        latest.settled_us = until_us;
+        record.times = write_tiers(&tiers);
+        record.timeline = latest.write();
     }
-    let mut tiers = read_tiers(&record.times);
-    for (tier, times) in Tier::ALL.into_iter().zip(&mut tiers) {
-        count(times, tier, &timeline, until_us);
+    if dropped_until_us == i64::MAX {
+        record.timeline = Vec::new();
     }
-    timeline.settled_us = until_us;
-    record.times = write_tiers(&tiers);
-    record.timeline = timeline.write();
+    past::keep(state, check, &dropped);
 }
 
 fn read_tiers(mut bytes: &[u8]) -> [Times; 2] {
@@ -116,29 +153,28 @@ fn write_tiers(tiers: &[Times; 2]) -> Vec<u8> {
 }
 
 /// Counts each period in which no result changes.
-fn count(times: &mut Times, tier: Tier, timeline: &Timeline<'_>, until_us: i64) {
-    let from_us = timeline.settled_us;
-    let stretches = timeline.aligned();
-    let edges = stretches.iter().flat_map(|stretch| [stretch.from_us, stretch.until_us]);
-    let mut edges: Vec<i64> = edges.map(|at_us| at_us.max(from_us).min(until_us)).collect();
+fn count(times: &mut Times, tier: Tier, counted: &Counted<'_>, time_us: Range<i64>) {
+    let Counted { streaks, standing, outages } = counted;
+    let edges = standing.iter().flat_map(|time| [time.start, time.end]);
+    let mut edges = Vec::from_iter(edges.map(|at_us| at_us.max(time_us.start).min(time_us.end)));
     edges.sort_unstable();
     edges.dedup();
-    let in_outage = stretches.iter().map(|s| s.is_outage() || resumes_outage(s, &stretches));
-    let in_outage = Vec::from_iter(in_outage);
     for pair in edges.windows(2) {
-        let all = stretches.iter().zip(in_outage.iter().copied());
-        let standing = all.filter(|(s, _)| (s.from_us..s.until_us).contains(&pair[0]));
+        let own = streaks.iter().zip(standing).filter(|(_, time)| time.contains(&pair[0]));
         // This limits the work after a long pause.
-        let start_us = pair[0].max(pair[1] - tier.span_us_max);
-        count_period(times, tier, standing, start_us / 1_000..pair[1] / 1_000);
+        let period_ms = pair[0].max(pair[1] - tier.span_us_max) / 1_000..pair[1] / 1_000;
+        let down_ms = count_period(times, tier, own.map(|(streak, _)| streak), &period_ms);
+        let Some(down_ms) = down_ms.filter(|_| outages.contain(pair[0])) else { continue };
+        let span = DownSpan { from_ms: period_ms.start, until_ms: period_ms.end, down_ms };
+        span.add_to(&mut times.outages, OUTAGES_MAX);
+        let is_full = down_ms == period_ms.end - period_ms.start;
+        if is_full && outages.has_full_parts && times.full.len() < OUTAGES_MAX {
+            span.add_to(&mut times.full, usize::MAX);
+        }
     }
-    add_gaps(times, timeline, until_us);
-}
-
-/// Adds each gap that begins by `until_us` in full, because its bad run then leaves the timeline.
-fn add_gaps(times: &mut Times, timeline: &Timeline<'_>, until_us: i64) {
-    for Range { start, end } in timeline.gaps_us() {
-        if start <= until_us && end - start <= GAP_US_MAX && times.gaps.len() < OUTAGES_MAX {
+    // Each gap that has begun is added in full, because the bad run before it is then dropped.
+    for Range { start, end } in &outages.gaps_us {
+        if *start <= time_us.end && times.gaps.len() < OUTAGES_MAX {
             times.gaps.push(DownSpan { from_ms: start / 1_000, until_ms: end / 1_000, down_ms: 0 });
         }
     }
@@ -149,13 +185,12 @@ fn add_gaps(times: &mut Times, timeline: &Timeline<'_>, until_us: i64) {
 struct Probers {
     all: i64,
     bad: i64,
-    in_outage: i64,
 }
 
 impl Probers {
-    fn add(&mut self, stretch: &Stretch<'_>) {
+    fn add(&mut self, streak: &Streak<'_>) {
         self.all += 1;
-        self.bad += i64::from(stretch.is_bad);
+        self.bad += i64::from(streak.outcome == Outcome::Bad);
     }
 
     fn down_ppm(&self) -> i64 {
@@ -163,36 +198,30 @@ impl Probers {
     }
 }
 
-/// `standing` has the stretches of the period, and whether each is part of an outage.
+/// Counts a period with the streaks that stand in it. Returns its downtime, if it has results.
 fn count_period<'a>(
     times: &mut Times,
     tier: Tier,
-    standing: impl Iterator<Item = (&'a Stretch<'a>, bool)>,
-    period_ms: Range<i64>,
-) {
+    standing: impl Iterator<Item = &'a Streak<'a>>,
+    period_ms: &Range<i64>,
+) -> Option<i64> {
     let mut zones: BTreeMap<&[u8], Probers> = BTreeMap::new();
     let mut labels: BTreeMap<&[u8], Probers> = BTreeMap::new();
-    for (stretch, is_in_outage) in standing {
-        let zone = zones.entry(stretch.zone).or_default();
-        zone.add(stretch);
-        zone.in_outage += i64::from(is_in_outage);
-        labels.entry(stretch.label).or_default().add(stretch);
+    for streak in standing {
+        zones.entry(streak.zone).or_default().add(streak);
+        labels.entry(streak.label).or_default().add(streak);
     }
     if zones.is_empty() || period_ms.is_empty() {
-        return;
+        return None;
     }
-    let down_ppm = zones.values().map(Probers::down_ppm).sum::<i64>() / zones.len() as i64;
-    let down_ms = spread(&mut times.total, tier, &period_ms, down_ppm);
     for (label, probers) in labels {
         let label = String::from_utf8_lossy(label).into_owned();
         if times.zones.len() < ZONES_MAX || times.zones.contains_key(&label) {
-            spread(times.zones.entry(label).or_default(), tier, &period_ms, probers.down_ppm());
+            spread(times.zones.entry(label).or_default(), tier, period_ms, probers.down_ppm());
         }
     }
-    if zones.values().any(|probers| 2 * probers.in_outage > probers.all) {
-        let span = DownSpan { from_ms: period_ms.start, until_ms: period_ms.end, down_ms };
-        span.add_to(&mut times.outages, OUTAGES_MAX);
-    }
+    let down_ppm = zones.values().map(Probers::down_ppm).sum::<i64>() / zones.len() as i64;
+    Some(spread(&mut times.total, tier, period_ms, down_ppm))
 }
 
 /// Adds a period to its buckets, and returns its downtime.
@@ -219,33 +248,58 @@ fn spread(cells: &mut Vec<TimeCell>, tier: Tier, period_ms: &Range<i64>, down_pp
 mod tests {
     use probity_proto::times::SECOND_US;
 
+    use super::Outcome::{Bad, Good};
     use super::*;
 
-    /// One prober with a run every 5 s. Each stretch is bad or not, and has its seconds.
-    fn record_of(stretches: &[(bool, i64, i64)]) -> OpenHistoryRecord {
-        let mut timeline = Timeline::default();
-        for &(is_bad, from_s, until_s) in stretches {
-            let [from_us, last_us, until_us] =
-                [from_s, until_s - 5, until_s].map(|s| s * SECOND_US);
-            timeline.add(Stretch {
-                prober: b"a",
-                label: b"eu",
-                zone: b"eu",
-                is_bad,
-                from_us,
-                last_us,
-                until_us,
-            });
+    /// Runs every 5 s, from the first second to the last.
+    fn streak<'a>(names: [&'a [u8]; 2], outcome: Outcome, runs_s: [i64; 2]) -> Streak<'a> {
+        let [prober, zone] = names;
+        let [from_us, last_us] = runs_s.map(|s| s * SECOND_US);
+        let runs = 1 + runs_s[1].abs_diff(runs_s[0]) / 5;
+        let until_us = last_us + 5 * SECOND_US;
+        Streak {
+            prober,
+            label: zone,
+            zone,
+            outcome,
+            runs,
+            is_dense: false,
+            from_us,
+            last_us,
+            until_us,
         }
-        OpenHistoryRecord { timeline: timeline.write(), ..OpenHistoryRecord::default() }
+    }
+
+    /// One prober. Each streak has its outcome and its seconds.
+    fn record_of(streaks: &[(Outcome, i64, i64)]) -> OpenHistoryRecord {
+        let mut latest = Latest::default();
+        for &(outcome, from_s, until_s) in streaks {
+            latest.add(streak([b"a", b"eu"], outcome, [from_s, until_s - 5]));
+        }
+        OpenHistoryRecord { timeline: latest.write(), ..OpenHistoryRecord::default() }
+    }
+
+    fn with(mut record: OpenHistoryRecord, streak: Streak<'_>) -> OpenHistoryRecord {
+        let mut latest = Latest::read(&record.timeline);
+        latest.add(streak);
+        record.timeline = latest.write();
+        record
+    }
+
+    fn settled(record: OpenHistoryRecord, until_us: i64) -> OpenHistoryRecord {
+        let mut state = State::new();
+        state.meta_mut().version = Rule::Periods.version();
+        state.open_history.put(record);
+        settle(&mut state, "", until_us);
+        state.open_history.get("").expect("the record").clone()
     }
 
     #[test]
-    fn gap_is_read_once_wherever_the_timeline_is_settled() {
+    fn gap_is_read_once_wherever_the_streaks_are_settled() {
         for settled_s in [0, 50, 100, 120, 150, 300] {
-            let mut record = record_of(&[(true, 10, 100), (true, 150, 200)]);
+            let record = record_of(&[(Bad, 10, 100), (Bad, 150, 200)]);
 
-            settle(&mut record, settled_s * SECOND_US);
+            let record = settled(record, settled_s * SECOND_US);
 
             let gap = DownSpan { from_ms: 100_000, until_ms: 150_000, down_ms: 0 };
             assert_eq!(read_open(&record, Tier::HOURS, HOUR_US).gaps, [gap], "{settled_s}");
@@ -254,17 +308,38 @@ mod tests {
 
     #[test]
     fn long_gap_is_not_stored() {
-        let mut record = record_of(&[(true, 10, 100), (true, 4_000, 5_000)]);
-
-        settle(&mut record, 2 * HOUR_US);
+        let record = settled(record_of(&[(Bad, 10, 100), (Bad, 4_000, 5_000)]), 2 * HOUR_US);
 
         assert_eq!(read_open(&record, Tier::HOURS, 2 * HOUR_US).gaps, []);
     }
 
     #[test]
+    fn one_bad_run_in_each_zone_is_not_an_outage() {
+        let mut record = record_of(&[(Good, 0, 100), (Bad, 100, 105), (Good, 105, 200)]);
+        for (outcome, runs_s) in [(Good, [2, 97]), (Bad, [102, 102]), (Good, [107, 197])] {
+            record = with(record, streak([b"b", b"us"], outcome, runs_s));
+        }
+
+        assert_eq!(read_open(&record, Tier::HOURS, HOUR_US).outages, []);
+    }
+
+    #[test]
+    fn outage_is_full_only_while_all_zones_fail() {
+        let mut record = record_of(&[(Bad, 0, 100), (Good, 100, 300)]);
+        for (outcome, runs_s) in [(Good, [0, 75]), (Bad, [80, 195]), (Good, [200, 295])] {
+            record = with(record, streak([b"b", b"us"], outcome, runs_s));
+        }
+
+        let times = read_open(&record, Tier::HOURS, HOUR_US);
+
+        assert_eq!(times.outages, [DownSpan { from_ms: 0, until_ms: 200_000, down_ms: 110_000 }]);
+        assert_eq!(times.full, [DownSpan { from_ms: 80_000, until_ms: 100_000, down_ms: 20_000 }]);
+    }
+
+    #[test]
     fn outage_is_ongoing_until_a_good_run_or_a_long_silence() {
-        let failing = record_of(&[(true, 10, 100)]);
-        let recovered = record_of(&[(true, 10, 100), (false, 100, 105)]);
+        let failing = record_of(&[(Bad, 10, 100)]);
+        let recovered = record_of(&[(Bad, 10, 100), (Good, 100, 105)]);
         for (record, now_s, expected) in [
             (&failing, 98, true),
             (&failing, 110, true),
@@ -280,23 +355,19 @@ mod tests {
 
     #[test]
     fn first_run_after_a_restart_or_an_edit_decides_whether_the_outage_lasts() {
-        for (case, prober, zone, is_bad, runs_s, expected) in [
-            ("restart", b"a", b"eu", true, [115, 115], (true, 117)),
-            ("long restart", b"a", b"eu", true, [900, 900], (true, 902)),
-            ("recovery in a restart", b"a", b"eu", false, [115, 115], (false, 100)),
-            ("new prober fails", b"b", b"eu", true, [100, 100], (true, 102)),
-            ("new prober succeeds", b"b", b"eu", false, [100, 100], (false, 100)),
-            ("good zone reports first", b"b", b"us", false, [900, 900], (true, 100)),
-            ("only a good zone is left", b"b", b"us", false, [0, 300], (false, 100)),
+        for (case, prober, zone, outcome, runs_s, expected) in [
+            ("restart", b"a", b"eu", Bad, [115, 115], (true, 117)),
+            ("long restart", b"a", b"eu", Bad, [900, 900], (true, 902)),
+            ("recovery in a restart", b"a", b"eu", Good, [115, 115], (false, 100)),
+            ("new prober fails", b"b", b"eu", Bad, [100, 100], (true, 102)),
+            ("new prober succeeds", b"b", b"eu", Good, [100, 100], (false, 100)),
+            ("good zone reports first", b"b", b"us", Good, [900, 900], (true, 100)),
+            ("only a good zone is left", b"b", b"us", Good, [0, 300], (false, 100)),
         ] {
-            let mut record = record_of(&[(true, 10, 100)]);
-            let mut timeline = Timeline::read(&record.timeline);
-            let [from_us, last_us] = runs_s.map(|s: i64| s * SECOND_US);
-            let until_us = last_us + 5 * SECOND_US;
-            timeline.add(Stretch { prober, label: zone, zone, is_bad, from_us, last_us, until_us });
-            record.timeline = timeline.write();
+            let record =
+                with(record_of(&[(Bad, 10, 100)]), streak([prober, zone], outcome, runs_s));
 
-            let times = read_open(&record, Tier::HOURS, last_us + 2 * SECOND_US);
+            let times = read_open(&record, Tier::HOURS, (runs_s[1] + 2) * SECOND_US);
 
             let end_s = times.outages.last().expect("an outage").until_ms / 1_000;
             assert_eq!((times.is_ongoing, end_s), expected, "{case}");
@@ -305,7 +376,7 @@ mod tests {
 
     #[test]
     fn single_bad_run_after_a_recovery_does_not_resume_the_outage() {
-        let record = record_of(&[(true, 10, 100), (false, 100, 105), (true, 120, 125)]);
+        let record = record_of(&[(Bad, 10, 100), (Good, 100, 105), (Bad, 120, 125)]);
 
         let times = read_open(&record, Tier::HOURS, 122 * SECOND_US);
 

@@ -1,0 +1,241 @@
+//! Sums up the periods and the runs of several checks into the outage that users are shown.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use probity_evaluator::timeline::{Counts, Period, Timeline};
+use probity_proto::check::CheckName;
+use probity_proto::times::duration;
+use probity_proto::v1::BadRuns;
+
+/// What the latest runs say about an outage, from the least urgent to the most.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Status {
+    /// The alert has resolved, or only its budget still recovers.
+    #[default]
+    Ended,
+    /// The runs are good again, but the alert has not resolved yet.
+    Recovered {
+        /// The first good run after the last bad one.
+        since_us: i64,
+    },
+    /// Too few runs are reported to tell (rule R15).
+    Unknown,
+    /// Runs fail now, or keep failing on and off.
+    Failing,
+}
+
+impl Status {
+    /// Whether the failure has ended, or its alert has.
+    pub fn is_over(self) -> bool {
+        matches!(self, Status::Recovered { .. } | Status::Ended)
+    }
+}
+
+/// One or more periods in which runs failed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Outage {
+    /// The first bad run.
+    pub start_us: i64,
+    /// The first bad run of the latest period.
+    pub latest_start_us: i64,
+    /// The last bad run.
+    pub last_bad_us: i64,
+    /// The first good run after the last bad one, but at most one interval after it. While the
+    /// outage goes on, or nothing is known after it: the last bad run.
+    pub end_us: i64,
+    /// The first good run after the outage. It is later than `end_us` if runs are missing between
+    /// them. `None` while the outage goes on, or if its alert ended without a good run.
+    pub good_us: Option<i64>,
+    /// The number of bad runs. 0 for an SLO on metrics, or if an older release did not count them.
+    pub bad_runs: u64,
+    /// The good runs between the first and the last bad one, in the zones and targets that failed.
+    pub good_runs: u64,
+    /// Their good runs after the last bad one.
+    pub good_runs_since: u64,
+    /// What the latest runs say.
+    pub status: Status,
+    /// Whether good runs followed the last bad one at once. If not, the outage may be longer.
+    pub is_end_seen: bool,
+    /// Whether good and bad runs alternated at its end.
+    pub is_scattered: bool,
+    /// Whether it counts as failing only because the good runs are still too few.
+    pub awaits_confirmation: bool,
+    /// How often the runs failed again after a recovery.
+    pub relapses: u32,
+    /// The good time before these recurrences.
+    pub pauses_us: i64,
+}
+
+impl Outage {
+    /// How long the outage is known to have lasted, without its pauses.
+    pub fn length_us(&self) -> u64 {
+        (self.end_us - self.start_us - self.pauses_us).max(0) as u64
+    }
+
+    /// Whether the outage is over, but runs are missing where it ended.
+    pub fn has_unseen_end(&self) -> bool {
+        self.status.is_over() && !self.is_end_seen
+    }
+
+    /// The length in words: `2 min`, `at least 2 min`, or `9 min, on and off`. It includes the
+    /// pauses, because requests can also have failed in them.
+    pub fn length_text(&self) -> String {
+        let least = if self.has_unseen_end() { "at least " } else { "" };
+        let length = duration((self.end_us - self.start_us).max(1_000_000) as u64);
+        let pauses = if self.relapses == 0 { "" } else { ", on and off" };
+        format!("{least}{length}{pauses}")
+    }
+}
+
+/// Where the counts of a part come from.
+#[derive(Debug, Clone)]
+pub(super) enum Runs {
+    Recorded(Timeline),
+    Counted(BadRuns),
+}
+
+/// The runs of one check in one time.
+#[derive(Debug, Clone)]
+pub(super) struct Part {
+    /// The name of the check. Without its target, it stands for all targets of the probe.
+    pub(super) check: String,
+    pub(super) time_us: Range<i64>,
+    pub(super) runs: Runs,
+}
+
+impl Part {
+    /// The runs from `from_us` to the last bad run of the outage, and the good ones after that.
+    fn count(&self, from_us: i64, last_bad_us: i64) -> [u64; 3] {
+        match &self.runs {
+            Runs::Recorded(timeline) => {
+                let from_us = from_us.max(self.time_us.start);
+                let Counts { bad, good } = timeline.count(&(from_us..last_bad_us + 1));
+                [bad, good, timeline.count(&(from_us.max(last_bad_us + 1)..i64::MAX)).good]
+            }
+            Runs::Counted(runs) if runs.first_us < from_us => [0; 3],
+            Runs::Counted(runs) if runs.last_us < last_bad_us => {
+                [runs.bad, runs.good_between + runs.good_after, 0]
+            }
+            Runs::Counted(runs) => [runs.bad, runs.good_between, runs.good_after],
+        }
+    }
+}
+
+/// What happened to some checks.
+#[derive(Debug, Clone, Default)]
+pub struct Story {
+    /// They can overlap.
+    periods: Vec<Period>,
+    parts: Vec<Part>,
+    pub(super) status: Status,
+    pub(super) awaits_confirmation: bool,
+    /// The zones that failed as a whole at some time.
+    pub(crate) failed_zones: BTreeSet<String>,
+    /// The zones that failed in their latest results.
+    pub unrecovered_zones: BTreeSet<String>,
+}
+
+impl Story {
+    pub(super) fn add_periods(&mut self, periods: impl IntoIterator<Item = Period>) {
+        self.periods.extend(periods);
+    }
+
+    pub(super) fn add_part(&mut self, part: Part, periods: impl IntoIterator<Item = Period>) {
+        self.parts.push(part);
+        self.add_periods(periods);
+    }
+
+    /// Adds what happened to other checks, or during other alerts.
+    pub fn add(&mut self, other: Story) {
+        self.status = self.status.max(other.status);
+        self.unrecovered_zones.extend(other.unrecovered_zones.iter().cloned());
+        self.add_earlier(other);
+    }
+
+    /// Adds what happened before. It says nothing about the present.
+    pub(super) fn add_earlier(&mut self, other: Story) {
+        self.periods.extend(other.periods);
+        self.parts.extend(other.parts);
+    }
+
+    /// Adds the status of `other`, and its periods as far as they do not date the start.
+    pub(super) fn add_later_part(&mut self, mut other: Story) {
+        let Some(first) = self.periods.iter().min_by_key(|period| period.start_us) else { return };
+        other.periods.retain(|p| p.start_us >= first.start_us || p.last_bad_us > first.end_us());
+        for period in &mut other.periods {
+            period.start_us = period.start_us.max(first.start_us);
+        }
+        other.parts.retain(|part| part.time_us.start >= first.start_us);
+        self.add(other);
+    }
+
+    pub(super) fn good_since_us(&self) -> i64 {
+        let ends = self.periods.iter().map(|period| period.good_us.unwrap_or(period.end_us()));
+        ends.max().unwrap_or(0)
+    }
+
+    /// Only a bug that the simulator puts back does this.
+    pub(super) fn follow_clock(&mut self, now_us: i64) {
+        self.periods.iter_mut().for_each(|period| period.last_bad_us = now_us);
+    }
+
+    /// The periods in which runs of any check failed, oldest first.
+    pub fn periods(&self) -> Vec<Period> {
+        let mut periods = Period::union(self.periods.clone());
+        if let Some(last) = periods.last_mut()
+            && (self.status == Status::Failing || !self.status.is_over() && !last.is_end_seen)
+        {
+            last.good_us = None;
+            last.is_end_seen = false;
+        }
+        periods
+    }
+
+    /// The sum of the periods. `None` if there are none.
+    pub fn outage(&self) -> Option<Outage> {
+        let periods = self.periods();
+        let (first, last) = periods.first().zip(periods.last())?;
+        let [bad_runs, good_runs, good_runs_since] = self.count(last.last_bad_us);
+        Some(Outage {
+            start_us: first.start_us,
+            latest_start_us: last.start_us,
+            last_bad_us: last.last_bad_us,
+            end_us: last.end_us(),
+            good_us: last.good_us,
+            bad_runs,
+            good_runs,
+            good_runs_since,
+            status: self.status,
+            is_end_seen: last.is_end_seen,
+            is_scattered: last.is_scattered,
+            awaits_confirmation: self.awaits_confirmation,
+            relapses: periods.len() as u32 - 1,
+            pauses_us: periods.windows(2).map(|two| two[1].start_us - two[0].end_us()).sum(),
+        })
+    }
+
+    /// Several alerts can be about the same runs, so each time of a check counts once.
+    fn count(&self, last_bad_us: i64) -> [u64; 3] {
+        let mut parts = Vec::from_iter(&self.parts);
+        parts.sort_by_key(|part| (part.time_us.start, std::cmp::Reverse(part.time_us.end)));
+        let mut counted_until_us: BTreeMap<&str, i64> = BTreeMap::new();
+        // For each probe: the sums of all its targets together, and of the single ones.
+        let mut sums: BTreeMap<_, [[u64; 3]; 2]> = BTreeMap::new();
+        for part in parts {
+            let until_us = counted_until_us.entry(&part.check).or_insert(i64::MIN);
+            let counts = part.count(*until_us, last_bad_us);
+            *until_us = part.time_us.end.max(*until_us);
+            let name = CheckName::parse(&part.check);
+            let is_target = name.as_ref().is_some_and(|name| !name.target.is_empty());
+            let probe = name.map(|name| (name.namespace, name.probe));
+            let sum = &mut sums.entry(probe).or_default()[usize::from(is_target)];
+            *sum = add(*sum, counts);
+        }
+        sums.into_values().map(|[whole, targets]| whole.max(targets)).fold([0; 3], add)
+    }
+}
+
+fn add(a: [u64; 3], b: [u64; 3]) -> [u64; 3] {
+    std::array::from_fn(|position| a[position].saturating_add(b[position]))
+}

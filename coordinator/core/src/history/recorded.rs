@@ -1,0 +1,142 @@
+//! Reads the stored streaks of a check as the evaluator's timeline.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use probity_evaluator::timeline::{Timeline, union};
+use probity_proto::v1::{CheckRecord, Verdict};
+
+use super::streaks::{self, Latest, Outcome, Streak};
+use crate::checks::verdict::{self, Unit};
+use crate::checks::zones::record;
+use crate::state::State;
+
+/// Which runs a reader counts as failures.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Failing {
+    Bad,
+    /// Those that took longer than this limit. Bad runs count for nothing.
+    Slow(u64),
+    BadOrSlow(u64),
+}
+
+impl Failing {
+    fn includes(self, outcome: Outcome) -> bool {
+        match (outcome, self) {
+            (Outcome::Bad | Outcome::Excused, _) => true,
+            (Outcome::Good, _) | (Outcome::Slow(_), Failing::Bad) => false,
+            (
+                Outcome::Slow(exceeded_us),
+                Failing::Slow(limit_us) | Failing::BadOrSlow(limit_us),
+            ) => exceeded_us >= limit_us,
+        }
+    }
+}
+
+/// What happened to a check in some time.
+pub(crate) struct Recorded {
+    pub(crate) timeline: Timeline,
+    /// The names of the timeline's zones.
+    pub(crate) zones: Vec<String>,
+    /// Streaks that ended before this time are missing, or have no counts.
+    pub(crate) complete_from_us: i64,
+}
+
+fn all_streaks<'a>(state: &'a State, check: &str) -> impl Iterator<Item = Streak<'a>> + use<'a> {
+    let past = state.past_runs.get(check).map_or(&[][..], |record| &record.streaks);
+    let latest = state.open_history.get(check).map(|record| Latest::read(&record.timeline));
+    streaks::read(past).chain(latest.unwrap_or_default().streaks)
+}
+
+/// Reads the streaks that reach into a time, without the runs after it.
+pub(crate) fn read(state: &State, check: &str, time_us: &Range<i64>, failing: Failing) -> Recorded {
+    let mut all = Vec::from_iter(all_streaks(state, check));
+    all.retain(|streak| streak.until_us > time_us.start && streak.from_us < time_us.end);
+    if matches!(failing, Failing::Slow(_)) {
+        all.retain(|streak| !matches!(streak.outcome, Outcome::Bad | Outcome::Excused));
+    }
+    let uncounted = all.iter().filter(|streak| streak.runs == 0).map(|streak| streak.until_us);
+    let lost_until_us = state.past_runs.get(check).map_or(0, |record| record.lost_until_us);
+    let (converted, zones) =
+        streaks::for_builder(&all, |outcome| failing.includes(outcome), Streak::is_outage);
+    Recorded {
+        timeline: Timeline::of(converted.iter().filter_map(|s| s.before(time_us.end)).collect()),
+        zones: zones.into_iter().map(|zone| String::from_utf8_lossy(zone).into_owned()).collect(),
+        complete_from_us: uncounted.fold(lost_until_us, i64::max),
+    }
+}
+
+/// The names of the checks of a probe that have stored streaks, including removed targets.
+pub(crate) fn checks_of<'a>(
+    state: &'a State,
+    probe: &str,
+) -> impl Iterator<Item = &'a str> + use<'a> {
+    let targets = format!("{probe}/");
+    let latest =
+        state.open_history.get(probe).into_iter().chain(state.open_history.prefix(&targets));
+    let past = state.past_runs.get(probe).into_iter().chain(state.past_runs.prefix(&targets));
+    let deleted = past.map(|record| record.check.as_str()).filter(|c| !state.open_history.holds(c));
+    latest.map(|record| record.check.as_str()).chain(deleted)
+}
+
+/// How many zones must fail for the verdict "down".
+pub(crate) fn zones_needed(state: &State, check: &str) -> usize {
+    let explanation = verdict::explain(state, check);
+    match explanation.unit {
+        Unit::Zones => explanation.needed,
+        Unit::Probers => {
+            explanation.needed.div_ceil(explanation.counted.div_ceil(zones(state, check)).max(1))
+        }
+    }
+}
+
+fn zones(state: &State, check: &str) -> usize {
+    let all = state.checks.get(check).map_or(&[][..], record::all);
+    all.iter().filter(|zone| zone.is_placed).count().max(1)
+}
+
+/// The recent times in which probers had failed for `downAfter` runs. A time ends at `i64::MAX`
+/// until the votes have confirmed the recovery.
+#[derive(Debug, Clone)]
+pub struct DownTimes {
+    /// Those of enough zones for the verdict "down".
+    pub check: Vec<Range<i64>>,
+    /// Those of each zone, by its name.
+    pub zones: BTreeMap<String, Vec<Range<i64>>>,
+}
+
+/// Reads when a check and its zones were down.
+pub fn down_times(state: &State, check: &CheckRecord) -> DownTimes {
+    let runs_min = u64::from(verdict::rule(state, &check.check).down_after);
+    let all = Vec::from_iter(all_streaks(state, &check.check));
+    let (converted, names) = streaks::for_builder(
+        &all,
+        |outcome| Failing::Bad.includes(outcome),
+        |streak| streak.runs_or_slots(check.interval_us) >= runs_min,
+    );
+    let timeline = Timeline::of(converted);
+    let until_now = |time: &Range<i64>| time.start..time.end.min(state.now()).max(time.start + 1);
+    let mut zones: BTreeMap<String, Vec<Range<i64>>> = BTreeMap::new();
+    for failure in timeline.failures().iter().filter(|failure| failure.is_of_zone()) {
+        let name = String::from_utf8_lossy(names[failure.zone]).into_owned();
+        zones.entry(name).or_default().push(until_now(&failure.time_us));
+    }
+    for zone in record::all(check).iter().filter(|zone| zone.failing_since_us != 0) {
+        zones.entry(zone.name.clone()).or_default().push(zone.failing_since_us..i64::MAX);
+    }
+    let mut times = Vec::new();
+    if !timeline.failures().is_empty() {
+        let outages = timeline.outages_of_zones(zones_needed(state, &check.check));
+        times.extend(outages.iter().map(until_now));
+    }
+    times.extend(down_since_us(check).map(|since_us| since_us..i64::MAX));
+    let zones = zones.into_iter().map(|(name, times)| (name, union(times))).collect();
+    DownTimes { check: union(times), zones }
+}
+
+/// A time at which a check that is down had begun to fail, according to its votes.
+pub(crate) fn down_since_us(check: &CheckRecord) -> Option<i64> {
+    let since_us =
+        if check.failing_since_us == 0 { check.verdict_since_us } else { check.failing_since_us };
+    (check.verdict() == Verdict::Down).then_some(since_us)
+}

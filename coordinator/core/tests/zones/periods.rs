@@ -1,0 +1,135 @@
+//! Each text about an outage reads the periods of its check (rule R21).
+
+use probity_core::alerting::incidents;
+use probity_core::alerting::outage::{self, Outage};
+use probity_core::alerting::words::{self, FactKind};
+use probity_core::history;
+
+use super::places::*;
+use crate::common::*;
+
+const THREE: [&str; 3] = ["fra", "lon", "sin"];
+
+fn latest_words(world: &World) -> words::Words {
+    let episode = world.state.episodes.iter().max_by_key(|episode| episode.number);
+    words::of(&world.state, episode.expect("an episode"))
+}
+
+fn first_incident(world: &World) -> Outage {
+    let all = incidents::all(&world.state);
+    all.values().next().and_then(|incident| incident.outage(&world.state)).expect("an outage")
+}
+
+fn moving_outage() -> (Places, Vec<String>) {
+    let mut places = Places::healthy(&THREE, shop());
+    for (failing, seconds) in [(&["fra", "sin"][..], 120), (&THREE, 60), (&["lon", "sin"], 60)] {
+        places.fail(failing);
+        places.run(seconds);
+    }
+    places.fail(&[]);
+    let headings = places.run(600);
+    (places, headings)
+}
+
+#[test]
+fn outage_that_moves_has_one_length_in_its_resolve_and_its_incident() {
+    let (places, headings) = moving_outage();
+
+    let outage = first_incident(&places.world);
+    assert!(outage.length_us().abs_diff(240 * S as u64) <= 10 * S as u64, "{outage:?}");
+    assert_eq!(outage.bad_runs, 18 + 12 + 24);
+    assert_told(headings, &[&format!("RESOLVED after {}: shop was down", outage.length_text())]);
+}
+
+#[test]
+fn outage_stays_the_same_after_its_runs_are_settled_and_its_probe_is_deleted() {
+    let (mut places, _) = moving_outage();
+    let before = first_incident(&places.world);
+
+    for _ in 0..18 {
+        places.step(600 * S);
+        history::take_sealed(&mut places.world.state);
+    }
+    assert_eq!(first_incident(&places.world), before);
+    places.world.delete("Probe", "shop");
+    for _ in 0..10 {
+        places.world.pass(6 * HOUR);
+    }
+
+    assert!(places.world.state.open_history.is_empty());
+    assert_eq!(first_incident(&places.world), before);
+}
+
+#[test]
+fn failure_without_an_alert_is_dropped_with_the_latest_runs() {
+    let mut places = Places::healthy(&THREE, shop());
+    places.fail(&THREE);
+    places.run(10);
+    places.fail(&[]);
+
+    for _ in 0..24 {
+        places.step(600 * S);
+    }
+
+    assert!(places.world.state.past_runs.is_empty());
+}
+
+#[test]
+fn alert_that_ends_while_a_zone_still_fails_names_that_zone() {
+    let mut places = Places::of(World::new(), &["fra", "lon"], shop());
+    places.fail(&["fra", "lon"]);
+    assert_told(pages(places.run(90)), &["FIRING: shop is down"]);
+
+    places.fail(&["fra"]);
+    let mut headings = places.run(600);
+
+    headings.retain(|heading| !heading.starts_with("NOTICE"));
+    assert_eq!(
+        headings,
+        ["ENDED: shop was down (connect_refused); no recovery was seen from fra yet"]
+    );
+}
+
+#[test]
+fn impact_counts_the_runs_since_the_time_beside_it() {
+    let mut places = Places::healthy(&["fra"], shop());
+    for (failing, seconds) in [(&["fra"][..], 40), (&[], 30), (&["fra"], 30)] {
+        places.fail(failing);
+        places.run(seconds);
+    }
+
+    let words = latest_words(&places.world);
+
+    let fact = |kind| words.facts.iter().find(|f| f.kind == kind).map_or("", |f| &f.text);
+    let (since, _) = fact(FactKind::Since).split_once("; again from").expect("a recurrence");
+    assert_eq!(fact(FactKind::HowBad), format!("7 of 10 runs have failed since {since}"));
+}
+
+#[test]
+fn check_is_down_only_since_enough_zones_fail() {
+    let mut places = Places::healthy(&THREE, shop());
+    places.fail(&["fra"]);
+    places.run(600);
+    let began_us = places.world.time_us;
+
+    places.fail(&THREE);
+    places.run(60);
+
+    let outage = outage::of_check(&places.world.state, SHOP).expect("an outage");
+    assert!((0..=10 * S).contains(&(outage.start_us - began_us)), "{outage:?}");
+}
+
+#[test]
+fn outage_that_spans_the_upgrade_keeps_its_start() {
+    let mut places = Places::of(World::at_version(6), &["fra"], shop());
+    places.run(60);
+    places.fail(&["fra"]);
+    places.run(60);
+    let before = first_incident(&places.world);
+
+    places.world.state.meta_mut().version = 7;
+    places.run(60);
+
+    let after = first_incident(&places.world);
+    assert_eq!((after.start_us, after.bad_runs), (before.start_us, 12));
+}
