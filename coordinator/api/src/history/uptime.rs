@@ -9,10 +9,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use probity_api::{DownPeriod, History, Series};
 use probity_core::history::{Counts, DownSpan, Piece, TimeCell};
 use probity_core::{State, account, checks};
-use probity_proto::v1::Reason;
+use probity_proto::v1::{CheckRecord, Reason};
 
 use super::outages::{OUTAGES_MAX, Outages, join_parts};
 use super::period::Steps;
+use super::targets::{Lifetimes, Targets};
 
 /// Further zones get no times of their own. An answer has fewer.
 const ZONES_MAX: usize = 32;
@@ -31,9 +32,9 @@ pub(super) struct Timing {
 }
 
 impl Timing {
-    pub(super) fn of(state: &State, check: Option<&String>) -> Timing {
+    pub(super) fn of(state: &State, check: Option<&CheckRecord>) -> Timing {
         let mut timing = Timing { now_ms: state.now() / 1_000, ..Timing::default() };
-        let Some(check) = check.and_then(|check| state.checks.get(check)) else { return timing };
+        let Some(check) = check else { return timing };
         timing.interval_ms = (check.interval_us / 1_000) as i64;
         timing.created_ms = check.created_at_us / 1_000;
         if checks::push_spec(check).is_some() {
@@ -107,23 +108,16 @@ impl Lane {
 pub(super) struct Uptime {
     steps: Steps,
     timing: Timing,
-    targets: usize,
+    pub(super) targets: Targets,
     total: Lane,
     zones: BTreeMap<String, Lane>,
     outages: Outages,
 }
 
 impl Uptime {
-    pub(super) fn new(steps: Steps, timing: Timing, targets: usize) -> Uptime {
-        let zones = BTreeMap::new();
-        Uptime {
-            steps,
-            timing,
-            targets,
-            total: Lane::default(),
-            zones,
-            outages: Outages::new(targets),
-        }
+    pub(super) fn new(steps: Steps, timing: Timing, targets: Targets) -> Uptime {
+        let outages = Outages::new(targets.len());
+        Uptime { steps, timing, targets, total: Lane::default(), zones: BTreeMap::new(), outages }
     }
 
     /// Adds a piece of the target with this key. `pools` renames stored zones.
@@ -145,6 +139,7 @@ impl Uptime {
                     lane.labels.insert(label.clone());
                     lane.add_times(self.steps, cells);
                 }
+                self.targets.add(target, &times.total);
                 self.outages.add(target, times);
             }
         }
@@ -152,13 +147,20 @@ impl Uptime {
 
     /// Adds the times and the outages to a history that has the counts.
     pub(super) fn fill(&self, history: &mut History) {
-        let total = self.times(&self.total);
+        let width_ms = self.steps.tier.width_us / 1_000;
+        let targets = self.targets.lifetimes(width_ms, self.timing.created_ms);
+        let mut total = self.times(&self.total, &targets);
+        for (index, down_ms) in &targets.down_ms {
+            let place = (index - self.start_ms(0) / width_ms) as usize;
+            total.get_mut(place).into_iter().for_each(|time| time.down_ms = *down_ms);
+        }
         self.fill_series(&mut history.total, &total);
         for series in &mut history.zones {
-            let times = self.zones.get(&series.zone).map(|lane| self.times(lane));
+            let times = self.zones.get(&series.zone).map(|lane| self.times(lane, &targets));
             self.fill_series(series, &times.unwrap_or_default());
         }
-        history.outages = self.outages.list(|span| self.targets_in(span, &total));
+        history.outages =
+            self.outages.list(|span| targets.at(span.from_ms.midpoint(span.until_ms)) as f64);
         let estimated = self.estimated_outages(&total).into_iter();
         let estimated =
             estimated.map(|span| DownPeriod { is_estimate: true, ..join_parts(&[span], 1.0) });
@@ -180,16 +182,7 @@ impl Uptime {
         (self.steps.from_us + place as i64 * self.steps.tier.width_us) / 1_000
     }
 
-    /// How many targets were watched when an outage began.
-    fn targets_in(&self, span: &DownSpan, total: &[Time]) -> f64 {
-        let place =
-            ((span.from_ms * 1_000 - self.steps.from_us) / self.steps.tier.width_us) as usize;
-        let found = self.total.buckets.get(place).zip(total.get(place));
-        found.map_or(1.0, |(sum, time)| sum.watched_ms / time.watched_ms.max(1.0)).max(1.0)
-    }
-
-    fn times(&self, lane: &Lane) -> Vec<Time> {
-        let parts = (self.targets * lane.labels.len().max(1)) as f64;
+    fn times(&self, lane: &Lane, targets: &Lifetimes) -> Vec<Time> {
         let mut times = Vec::with_capacity(lane.buckets.len());
         // The estimated result of a rare probe also stands for the next buckets.
         let mut held_until_ms = 0;
@@ -200,7 +193,8 @@ impl Uptime {
             let watched_ms = if bucket.is_recorded() {
                 held_until_ms = 0;
                 bad_share = bucket.down_ms / bucket.watched_ms;
-                bucket.longest_ms.max(bucket.watched_ms / parts)
+                let parts = targets.most_in(start_ms..end_ms) * lane.labels.len().max(1);
+                bucket.longest_ms.max(bucket.watched_ms / parts as f64)
             } else if bucket.results() > 0.0 {
                 let watched_ms = self.estimate_watched_ms(place, end_ms);
                 let bad = bucket.runs.bad.max(0) as f64;
@@ -261,10 +255,15 @@ mod tests {
 
     const HOUR_MS: i64 = 3_600_000;
 
-    fn four_hours(timing: Timing, targets: usize, pieces: &[Piece<'_>]) -> History {
+    fn four_hours(
+        timing: Timing,
+        current: &[(&str, i64)],
+        pieces: &[(&str, Piece<'_>)],
+    ) -> History {
+        let targets = Targets::new(current.iter().map(|(key, ms)| ((*key).to_owned(), *ms)));
         let steps = Steps { tier: Tier::HOURS, from_us: 0, step_us: HOUR_MS * 1_000, count: 4 };
         let mut uptime = Uptime::new(steps, Timing { now_ms: 4 * HOUR_MS, ..timing }, targets);
-        pieces.iter().for_each(|piece| uptime.add("", *piece, &BTreeMap::new()));
+        pieces.iter().for_each(|(key, piece)| uptime.add(key, *piece, &BTreeMap::new()));
         let mut history = History::default();
         uptime.fill(&mut history);
         history
@@ -290,7 +289,7 @@ mod tests {
             };
             let cells: Vec<Cell> = (0..).zip(hours).map(cell).collect();
 
-            let history = four_hours(timing, 1, &[Piece::Runs("eu", &cells)]);
+            let history = four_hours(timing, &[("", 0)], &[("", Piece::Runs("eu", &cells))]);
 
             assert_eq!(history.total.uptime(4), Some(uptime), "{case}");
             let outages = history.outages.iter().map(|o| (o.down_seconds, o.is_estimate));
@@ -305,13 +304,37 @@ mod tests {
         let failed = Times { total: hour(600_000), outages, ..Times::default() };
         let worked = Times { total: hour(0), ..Times::default() };
 
-        // The third target is younger.
-        let history = four_hours(Timing::default(), 3, &[&failed, &worked].map(Piece::Times));
+        let pieces = [("a", Piece::Times(&failed)), ("b", Piece::Times(&worked))];
+        let history = four_hours(Timing::default(), &[("a", 0), ("b", 0), ("c", HOUR_MS)], &pieces);
 
         assert_eq!(history.total.watched_seconds, [3_600.0, 0.0, 0.0, 0.0]);
         assert_eq!(history.total.down_seconds[0], 300.0);
         assert_eq!(history.outages[0].down_seconds, 300.0);
         assert_eq!(history.outages[0].own_down_seconds(), 600.0);
         assert!(!history.outages[0].is_whole());
+    }
+
+    #[test]
+    fn removed_target_shares_the_time_until_its_removal() {
+        let cell = |index, minutes: [i64; 2]| {
+            let [watched_ms, down_ms] = minutes.map(|minutes| minutes * 60_000);
+            TimeCell { index, watched_ms, down_ms }
+        };
+        let span = |from_minute: i64| {
+            let from_ms = from_minute * 60_000;
+            DownSpan { from_ms, until_ms: from_ms + 600_000, down_ms: 600_000 }
+        };
+        let total = vec![cell(0, [60, 0]), cell(1, [20, 10])];
+        let removed = Times { total, outages: vec![span(70)], ..Times::default() };
+        let total = vec![cell(0, [60, 0]), cell(1, [60, 10]), cell(2, [60, 0])];
+        let kept = Times { total, outages: vec![span(100)], ..Times::default() };
+
+        let pieces = [("old", Piece::Times(&removed)), ("new", Piece::Times(&kept))];
+        let history = four_hours(Timing::default(), &[("new", 0)], &pieces);
+
+        assert_eq!(history.total.watched_seconds, [3_600.0, 3_600.0, 3_600.0, 0.0]);
+        assert_eq!(history.total.down_seconds, [0.0, 900.0, 0.0, 0.0]);
+        let outages = history.outages.iter().map(|o| (o.target.as_str(), o.down_seconds));
+        assert_eq!(Vec::from_iter(outages), [("old", 300.0), ("new", 600.0)]);
     }
 }

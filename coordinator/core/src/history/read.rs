@@ -23,8 +23,11 @@ pub struct Selection {
     tier: Tier,
     time_us: Range<i64>,
     checks: BTreeSet<String>,
+    /// The probes, as `namespace/probe`, whose removed targets are read too.
+    probes: BTreeSet<String>,
     open: Vec<OpenHistoryRecord>,
-    segments: Vec<u64>,
+    /// The numbers and the hashes of the segments.
+    segments: BTreeSet<(u64, u64)>,
     shift: Shift,
 }
 
@@ -73,9 +76,39 @@ impl Selection {
                     .is_some_and(|c| *c <= segment.last_check)
         };
         let segments = state.history_segments.prefix(tier.key()).filter(is_needed);
-        let segments = segments.map(|segment| segment.hash).collect();
+        let segments = segments.map(|segment| (segment.number, segment.hash)).collect();
         let open = checks.iter().filter_map(|c| state.open_history.get(c)).cloned().collect();
-        Selection { tier, time_us, checks, open, segments, shift }
+        Selection { tier, time_us, checks, probes: BTreeSet::new(), open, segments, shift }
+    }
+
+    /// Also selects the removed targets of a probe. Of those whose latest buckets are still in the
+    /// state, it takes at most `limit`.
+    pub fn add_removed_targets(&mut self, state: &State, probe: &str, limit: usize) {
+        let targets = format!("{probe}/");
+        let open = state.open_history.get(probe).into_iter();
+        let open = open.chain(state.open_history.prefix(&targets));
+        let removed =
+            open.filter(|r| !state.checks.holds(&r.check) && !self.checks.contains(&r.check));
+        if !self.probes.insert(probe.to_owned()) {
+            return;
+        }
+        self.open.extend(removed.take(limit).cloned());
+        for segment in state.history_segments.prefix(self.tier.key()) {
+            let segment_us = self.shift.segment_us(segment);
+            let HistorySegmentRecord { first_check, last_check, number, hash, .. } = segment;
+            if segment_us.start < self.time_us.end
+                && segment_us.end > self.time_us.start
+                && (*first_check < targets || first_check.starts_with(&targets))
+                && last_check.as_str() >= probe
+            {
+                self.segments.insert((*number, *hash));
+            }
+        }
+    }
+
+    fn has_check(&self, check: &str) -> bool {
+        let probe_end = check.match_indices('/').nth(1).map_or(check.len(), |(at, _)| at);
+        self.checks.contains(check) || self.probes.contains(&check[..probe_end])
     }
 
     /// Reads the selected history. Returns the number of segments that could not be loaded.
@@ -101,18 +134,21 @@ impl Selection {
         mut visit: impl FnMut(&str, Piece<'_>),
     ) -> usize {
         let mut missing = 0;
-        for hash in &self.segments {
+        for (_, hash) in &self.segments {
             let data = load(*hash);
             missing += usize::from(data.is_none());
             for (check, zones) in pairs(&data.unwrap_or_default()) {
                 let check = str::from_utf8(check).unwrap_or_default();
-                if !self.checks.contains(check) {
+                if !self.has_check(check) {
                     continue;
                 }
                 for (zone, cells) in pairs(zones).filter(|(name, _)| !uptime::is_lane(name)) {
                     self.visit_runs(zone, cell::unpack(cells).collect(), |runs| visit(check, runs));
                 }
-                visit(check, Piece::Times(&self.selected(Times::read(zones))));
+                let times = self.selected(Times::read(zones));
+                if self.checks.contains(check) || !times.total.is_empty() {
+                    visit(check, Piece::Times(&times));
+                }
             }
         }
         for record in &self.open {
@@ -159,6 +195,7 @@ impl Selection {
             until_ms <= self.time_us.end / 1_000
         });
         times.outages.retain_mut(|span| self.cut_span(span));
+        times.full.retain_mut(|span| self.cut_span(span));
         times.gaps.retain_mut(|span| self.cut_span(span));
         times
     }
