@@ -12,6 +12,7 @@ use probity_coordinator_api::histories;
 use probity_coordinator_api::history::{HistoryOf, Period};
 use probity_coordinator_node::dates;
 use probity_coordinator_node::{Node, ProposeError};
+use probity_core::checks;
 use probity_pages::Downtime;
 use probity_pages::public::{Day, ServiceOutage};
 use probity_proto::v1::{GameDayRecord, ProbeAccount, PublicService};
@@ -45,12 +46,15 @@ pub(super) async fn read(
     let look = node.query(move |state, _| {
         let felt = state.game_days.iter().filter(|day| was_felt(day, &service));
         let game_days: Vec<_> = felt.map(|day| (day.injected_at_us, day.ended_at_us)).collect();
-        (state.now(), game_days)
+        let own = probes(&service).filter_map(|(namespace, probe)| {
+            checks::records_of_probe(state, namespace, probe).next()
+        });
+        (state.now(), game_days, own.map(|check| check.interval_us).max().unwrap_or(0))
     });
-    let (now_us, game_days) = look.await?;
+    let (now_us, game_days, interval_us) = look.await?;
     let now = dates::timestamp(now_us);
     let (mut days, uptime) = sum_days(&found, now, zone);
-    let mut outages = outages::of_service(&found);
+    let mut outages = outages::of_service(&found, interval_us as i64);
     for (at_us, ended_us) in game_days {
         let start = dates::timestamp(at_us);
         let end = if ended_us == 0 { now } else { dates::timestamp(ended_us) };

@@ -1,12 +1,16 @@
 //! Turns the outages of a service's targets into those that its users see.
 //!
-//! Users do not know the targets, so outages that begin and end together become one entry. Others
-//! stay apart even if they overlap: a dead target must not hide a later outage.
+//! A service is *down* only for the time in which all targets of one of its probes fail in all
+//! zones, and *degraded* for the rest. Users do not know the targets, so outages that begin and end
+//! together become one entry. Others stay apart even if they overlap: a dead target must not hide a
+//! later outage.
 
 use std::cmp::Reverse;
+use std::ops::Range;
 
 use jiff::Timestamp;
 use probity_api::{DownPeriod, History};
+use probity_core::history::{overlap, union};
 use probity_pages::Downtime;
 use probity_pages::public::ServiceOutage;
 
@@ -14,28 +18,63 @@ use probity_pages::public::ServiceOutage;
 const OUTAGES_MAX: usize = 20;
 /// Targets run at different moments, so the starts and ends of one failure differ by up to this.
 const TOGETHER_S: u64 = 300;
-/// A service was down, and not only degraded, if a probe was down for this share of the outage.
+/// Releases up to 0.6.0 stored only the downtime of an outage. With this share, it counts as full.
 const DOWN_SHARE: f64 = 0.9;
+/// The weight of all targets of a probe together, and what rounding can take from it.
+const WHOLE: i64 = 1_000_000;
+const ROUNDING: i64 = 1_000;
 
-/// An outage, and the index of its probe.
-type Member<'a> = (usize, &'a DownPeriod);
-
-/// The outages that ended last or still last, newest first.
-pub(super) fn of_service(probes: &[History]) -> Vec<ServiceOutage> {
-    let mut all: Vec<Member<'_>> = Vec::new();
-    for (index, probe) in probes.iter().enumerate() {
-        all.extend(probe.outages.iter().map(|outage| (index, outage)));
-    }
-    all.sort_by_key(|(_, outage)| Reverse((outage.is_ongoing, outage.end)));
-    let mut groups: Vec<Vec<Member<'_>>> = Vec::new();
-    for member in all {
-        if let Some(place) = groups.iter().position(|group| are_together(group[0].1, member.1)) {
-            groups[place].push(member);
+/// The outages that ended last or still last, newest first. The probers see a change at different
+/// moments within `interval_us`.
+pub(super) fn of_service(probes: &[History], interval_us: i64) -> Vec<ServiceOutage> {
+    let mut all = Vec::from_iter(probes.iter().flat_map(|probe| &probe.outages));
+    all.sort_by_key(|outage| Reverse((outage.is_ongoing, outage.end)));
+    let mut groups: Vec<Vec<&DownPeriod>> = Vec::new();
+    for outage in &all {
+        if let Some(group) = groups.iter_mut().find(|group| are_together(group[0], outage)) {
+            group.push(outage);
         } else if groups.len() < OUTAGES_MAX {
-            groups.push(vec![member]);
+            groups.push(vec![outage]);
         }
     }
-    groups.iter().map(|group| merge(group, probes)).collect()
+    let is_gap = |a: &Range<i64>, b: &Range<i64>| {
+        let mut gaps = all.iter().flat_map(|o| &o.gaps).map(|gap| in_us(gap.start..gap.end));
+        gaps.any(|gap| gap.start - interval_us <= a.end && b.start <= gap.end + interval_us)
+    };
+    let full_parts = union(probes.iter().flat_map(full_times));
+    let full = Vec::from_iter(full_parts.chunk_by(is_gap).rev().take(OUTAGES_MAX));
+    let mut is_listed = vec![false; full.len()];
+    let mut entries = Vec::new();
+    for group in &groups {
+        let mut entry = of_group(group);
+        let Range { start, end } = in_us(entry.start..entry.end);
+        let is_all_of_it = |parts: &&[Range<i64>]| {
+            (parts[0].start - start).abs() <= interval_us
+                && (end - parts[parts.len() - 1].end).abs() <= interval_us
+        };
+        if let Some(position) = full.iter().position(is_all_of_it) {
+            entry.is_partial = false;
+            is_listed[position] = true;
+        }
+        entries.push(entry);
+    }
+    for (parts, _) in full.iter().zip(is_listed).filter(|(_, is_listed)| !is_listed) {
+        let entry = of_parts(parts);
+        let is_ongoing = all.iter().any(|o| o.is_ongoing && o.end == entry.end);
+        if entry.end.duration_since(entry.start).as_micros() > interval_us.into() {
+            entries.push(ServiceOutage { is_ongoing, is_partial: false, ..entry });
+        }
+    }
+    for entry in &mut entries {
+        entry.began_earlier = probes.iter().any(|probe| entry.start <= probe.from);
+    }
+    entries.sort_by_key(|entry| Reverse((entry.is_ongoing, entry.end, entry.start)));
+    entries.truncate(OUTAGES_MAX);
+    entries
+}
+
+fn in_us(time: Range<Timestamp>) -> Range<i64> {
+    time.start.as_microsecond()..time.end.as_microsecond()
 }
 
 fn are_together(a: &DownPeriod, b: &DownPeriod) -> bool {
@@ -48,53 +87,51 @@ fn are_together(a: &DownPeriod, b: &DownPeriod) -> bool {
         && a.is_estimate == b.is_estimate
 }
 
-/// The first member of `group` has the latest end.
-fn merge(group: &[Member<'_>], probes: &[History]) -> ServiceOutage {
-    let DownPeriod { end, is_ongoing, is_estimate, .. } = *group[0].1;
-    let start = group.iter().map(|(_, outage)| outage.start).fold(end, Ord::min);
-    let mut worst_seconds: f64 = 0.0;
-    let mut is_down = is_estimate;
-    for index in 0..probes.len() {
-        let own = || group.iter().filter(move |member| member.0 == index).map(|member| member.1);
-        let down_seconds: f64 = own().map(|outage| outage.down_seconds).sum();
-        let longest = own().map(DownPeriod::watched_seconds).reduce(f64::max);
-        is_down |= longest.is_some_and(|seconds| down_seconds >= DOWN_SHARE * seconds);
-        worst_seconds = worst_seconds.max(down_seconds);
+/// The times in which all targets of a probe failed in all zones.
+fn full_times(probe: &History) -> Vec<Range<i64>> {
+    let mut parts = Vec::new();
+    for outage in probe.outages.iter().filter(|outage| !outage.is_estimate) {
+        let weight = (WHOLE as f64 * outage.down_seconds / outage.own_down_seconds()) as i64;
+        let mut own = outage.full_parts.clone();
+        if own.is_empty() && outage.own_down_seconds() >= DOWN_SHARE * outage.watched_seconds() {
+            own.extend(outage.parts());
+        }
+        parts.extend(own.into_iter().map(|time| (in_us(time), weight)));
     }
-    let seconds = if is_estimate { worst_seconds } else { covered_seconds(group) };
-    let has_gap = !is_estimate && end.duration_since(start).as_secs_f64() - seconds >= 1.0;
+    overlap(parts, WHOLE - ROUNDING)
+}
+
+/// The first member of `group` has the latest end.
+fn of_group(group: &[&DownPeriod]) -> ServiceOutage {
+    let DownPeriod { end, is_ongoing, is_estimate, .. } = *group[0];
+    if is_estimate {
+        let start = group.iter().map(|outage| outage.start).fold(end, Ord::min);
+        let seconds = group.iter().map(|outage| outage.down_seconds).fold(0.0, f64::max);
+        let seconds = Downtime { seconds, ..Downtime::default() }.whole_seconds();
+        return ServiceOutage { start, end, seconds, is_estimate, ..ServiceOutage::default() };
+    }
+    let parts = union(group.iter().flat_map(|outage| outage.parts().map(in_us)));
+    ServiceOutage { is_ongoing, is_partial: true, ..of_parts(&parts) }
+}
+
+/// An outage of these times, between which no results exist.
+fn of_parts(parts: &[Range<i64>]) -> ServiceOutage {
+    let [start, end] = [parts.first().map(|part| part.start), parts.last().map(|part| part.end)]
+        .map(|at_us| Timestamp::from_microsecond(at_us.unwrap_or(0)).unwrap_or_default());
+    let seconds = parts.iter().map(|part| part.end - part.start).sum::<i64>() as f64 / 1e6;
+    let has_gap = end.duration_since(start).as_secs_f64() - seconds >= 1.0;
     let seconds = Downtime { seconds, ..Downtime::default() }.whole_seconds();
     // Both numbers add up to the difference of the times as the page prints them.
     let rest = end.as_second().abs_diff(start.as_second()).saturating_sub(seconds);
-    ServiceOutage {
-        start,
-        end,
-        seconds,
-        no_data_seconds: if has_gap { rest } else { 0 },
-        is_ongoing,
-        is_partial: !is_down,
-        is_estimate,
-        began_earlier: probes.iter().any(|probe| start <= probe.from),
-        had_game_day: false,
-    }
-}
-
-/// The time in which at least one member failed.
-fn covered_seconds(group: &[Member<'_>]) -> f64 {
-    let mut parts: Vec<_> = group.iter().flat_map(|(_, outage)| outage.parts()).collect();
-    parts.sort_by_key(|part| part.start);
-    let mut seconds = 0.0;
-    let mut reached = Timestamp::MIN;
-    for part in parts {
-        seconds += part.end.duration_since(part.start.max(reached)).as_secs_f64().max(0.0);
-        reached = reached.max(part.end);
-    }
-    seconds
+    let no_data_seconds = if has_gap { rest } else { 0 };
+    ServiceOutage { start, end, seconds, no_data_seconds, ..ServiceOutage::default() }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const INTERVAL_US: i64 = 10_000_000;
 
     /// A probe with two targets, and the seconds of their outages.
     fn probe(outages: &[[i64; 2]]) -> History {
@@ -106,6 +143,7 @@ mod tests {
                 start,
                 end,
                 down_seconds,
+                target_down_seconds: Some(2.0 * down_seconds),
                 ..DownPeriod::default()
             }
         };
@@ -116,10 +154,12 @@ mod tests {
     fn only_outages_that_begin_and_end_together_become_one() {
         for (case, outages, expected) in [
             ("both targets", [[100, 200], [110, 210]], &[(110, false)][..]),
-            ("a dead target", [[100, 9_100], [125, 150]], &[(9_000, true), (25, true)]),
+            ("a dead target", [[100, 9_100], [125, 150]], &[(9_000, true), (25, false)]),
+            ("a short overlap", [[100, 150], [130, 190]], &[(90, true), (20, false)]),
+            ("one recovers late", [[100, 170], [100, 300]], &[(200, true), (70, false)]),
             ("one after another", [[100, 120], [130, 160]], &[(30, true), (20, true)]),
         ] {
-            let found = of_service(&[probe(&outages)]);
+            let found = of_service(&[probe(&outages)], INTERVAL_US);
 
             let found = found.iter().map(|outage| (outage.seconds, outage.is_partial));
             assert_eq!(Vec::from_iter(found), expected, "{case}");
@@ -130,7 +170,7 @@ mod tests {
     fn latest_outages_are_published_without_their_targets() {
         let many = Vec::from_iter((1..=30).map(|n| [100 * n, 100 * n + 10]));
 
-        let found = of_service(&[probe(&many)]);
+        let found = of_service(&[probe(&many)], INTERVAL_US);
 
         assert_eq!(found.len(), OUTAGES_MAX);
         assert_eq!(found[0].start.as_second(), 3_000);
@@ -147,7 +187,7 @@ mod tests {
             let mut history = probe(outages);
             history.outages[0].gaps.push(probity_api::OutageGap { start, end });
 
-            let found = of_service(&[history]);
+            let found = of_service(&[history], INTERVAL_US);
 
             assert_eq!((found[0].seconds, found[0].no_data_seconds), expected);
         }
