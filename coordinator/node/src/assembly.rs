@@ -4,6 +4,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use probity_core::State;
 use probity_otel::Otel;
 use probity_replica::{Fatal, Replica};
 use probity_rpc::tls::TlsFiles;
@@ -53,9 +54,23 @@ pub fn assemble(
     tasks: TaskTracker,
     stop: CancellationToken,
 ) -> Parts {
-    let history_files = HistoryFiles::new(settings.data_dir);
-    replica.keep_history(history_files.clone());
     let apply_times = ApplyTimes::follow(&mut replica, settings.otel);
+    let member = (replica.identity().id, replica.state());
+    let (node, channels) = connect(member, apply_times, settings, tasks, stop.clone());
+    replica.keep_history(node.shared.history_files.clone());
+    let peers = channels.peers.clone();
+    let thread = ReplicaThread::new(replica, sync_times, node.clone(), channels);
+    Parts { node, peers, driver: spawn_driver(thread, stop) }
+}
+
+/// Creates the handle of the member with this id and state, and the other ends of its channels.
+pub(crate) fn connect(
+    (id, state): (u64, &State),
+    apply_times: ApplyTimes,
+    settings: Settings<'_>,
+    tasks: TaskTracker,
+    stop: CancellationToken,
+) -> (Node, Channels) {
     let (requests_tx, requests) = mpsc::channel(REQUESTS);
     let (messages_tx, messages) = mpsc::channel(MESSAGES);
     let (applied, applied_rx) = watch::channel(0);
@@ -64,7 +79,7 @@ pub fn assemble(
         clock: ClusterClock::new(),
         fleet: FleetMemory::default(),
         pulse: Default::default(),
-        history_files,
+        history_files: HistoryFiles::new(settings.data_dir),
         halt_latch: Default::default(),
         reported: tokio::sync::Semaphore::new(REPORTED_BYTES as usize),
         stranger: Default::default(),
@@ -77,8 +92,8 @@ pub fn assemble(
         last_page: Default::default(),
         overdue: Default::default(),
         looks: Default::default(),
-        revisions: std::sync::Mutex::new(replica.state().revisions()),
-        agenda: watch::Sender::new(Agenda::of(replica.state())),
+        revisions: std::sync::Mutex::new(state.revisions()),
+        agenda: watch::Sender::new(Agenda::of(state)),
         apply_times,
         own_traces: settings.otel.enabled().then(|| settings.links.clone()),
         applying: watch::Sender::new(false),
@@ -93,17 +108,8 @@ pub fn assemble(
         shared,
     };
     let connections = node.shared.peer_connections.clone();
-    let peers = Peers::new(
-        replica.identity().id,
-        connections,
-        settings.tls,
-        messages_tx,
-        tasks,
-        stop.clone(),
-    );
-    let channels = Channels { requests, messages, applied, leadership, peers: peers.clone() };
-    let thread = ReplicaThread::new(replica, sync_times, node.clone(), channels);
-    Parts { node, peers, driver: spawn_driver(thread, stop) }
+    let peers = Peers::new(id, connections, settings.tls, messages_tx, tasks, stop);
+    (node, Channels { requests, messages, applied, leadership, peers })
 }
 
 /// Starts a thread that runs this coordinator's replica of the cluster state, on a single-threaded

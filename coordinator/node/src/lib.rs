@@ -15,6 +15,7 @@ mod commit_trace;
 pub mod dates;
 pub mod disk;
 pub mod driver;
+pub mod fixed;
 pub mod fleet_memory;
 pub mod format;
 mod halt_latch;

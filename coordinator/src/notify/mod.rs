@@ -21,6 +21,7 @@ mod notifications;
 pub(crate) mod notifier;
 pub(crate) mod obstacles;
 pub(crate) mod page_file;
+pub(crate) mod preview;
 mod private_file;
 mod queue;
 pub(crate) mod reachability;

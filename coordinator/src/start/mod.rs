@@ -442,6 +442,7 @@ pub(crate) mod check;
 #[cfg(test)]
 mod damaged;
 mod error;
+pub mod fixed;
 #[cfg(test)]
 mod forming;
 mod grpc;
