@@ -6,7 +6,7 @@
 basic_pure=(evaluator resources)
 full_pure=(put-back-bugs core seeds replica "${basic_pure[@]}")
 # These keep the processors busy too, but also have time-outs.
-full_busy=(weather parsers)
+full_busy=(weather oracle parsers)
 # Rust tests in real time. Each step runs several of them at once.
 basic_real_time=(units main-job stored-data)
 full_real_time=(all-units stored-data prober host-faults processes)
@@ -28,7 +28,8 @@ declare -A steps_of=(
 
 # Every step of the profile `test` builds one of these two sets. Any other, such as
 # `-p probity-core`, changes the features of dependencies, and so compiles them again.
-not_basic=(probity-bench probity-kubernetes probity-fuzz probity-sim probity-sim-seeds)
+not_basic=(probity-bench probity-kubernetes probity-fuzz probity-oracle probity-sim
+    probity-sim-seeds)
 basic_crates=(--workspace "${not_basic[@]/#/--exclude=}")
 all_crates=(--workspace --features full)
 # All other crates of the first set have the same features in both. .ci/run checks this.
@@ -113,6 +114,10 @@ step_seeds() { rust --test seeds -- --skip put_back_bugs::; }
 step_weather() {
     need_program
     rust --test weather --
+}
+step_oracle() {
+    need_program
+    rust --test oracle --
 }
 step_stored_data() { rust --test upgrade --; }
 # A test whose name begins with `build_without_` exists only while a feature is off.
@@ -202,7 +207,9 @@ step_more_seeds() { PROBITY_SEEDS=${PROBITY_SEEDS:-full} many_seeds; }
 step_new_seeds() {
     export PROBITY_FIRST_SEED=${PROBITY_FIRST_SEED:-$(seed_of_commit)}
     echo "PROBITY_FIRST_SEED=$PROBITY_FIRST_SEED"
-    PROBITY_SEEDS=${PROBITY_SEEDS:-1000} many_seeds
+    export PROBITY_SEEDS=${PROBITY_SEEDS:-1000}
+    many_seeds
+    step_oracle
 }
 step_fuzz() {
     export PROBITY_FUZZ_SEED=${PROBITY_FUZZ_SEED:-$(seed_of_commit)}

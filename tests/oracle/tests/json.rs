@@ -1,0 +1,173 @@
+//! Reads the statements of the read API and of `status.json`, by the names of their fields.
+
+use probity_proto::times::SECOND_US;
+use serde_json::Value;
+
+use crate::claims::{Between, Claim, Extent, Outage, Statement, Status, Subject};
+use crate::history::{EPOCH_US, History, Set, TARGETS, ZONES};
+use crate::sentences::list_of;
+use crate::surfaces::Document;
+
+struct Reader<'a> {
+    history: &'a History,
+    found: Vec<Statement>,
+}
+
+pub(crate) fn read(document: &Document, history: &History) -> Vec<Statement> {
+    let json: Value = document.text.parse().expect("JSON");
+    let mut reader = Reader { history, found: Vec::new() };
+    for service in items(&json["services"]) {
+        reader.read_service(service);
+    }
+    for item in items(&json["items"]) {
+        match item["kind"].as_str() {
+            Some("Probe") => reader.read_probe(item),
+            Some("Incident") => reader.read_incident(&item["status"]),
+            _ => reader.read_uptime(item),
+        }
+    }
+    if json["services"].is_array() || json["month"].is_string() {
+        reader.found.push(list_of(&reader.found, &document.source));
+    }
+    reader.found
+}
+
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+fn time(value: &Value) -> Option<Between> {
+    let at: jiff::Timestamp = value.as_str()?.parse().ok()?;
+    Some(Between::exactly(at.as_microsecond() - EPOCH_US))
+}
+
+fn length(seconds: &Value) -> Option<Between> {
+    let us = (seconds.as_f64()? * 1e6) as i64;
+    Some(Between(us, us + SECOND_US))
+}
+
+/// The names among `all` that a value has anywhere.
+fn named(value: &Value, all: &[&str]) -> Set {
+    let text = value.to_string();
+    let found = all.iter().enumerate().filter(|(_, name)| text.contains(**name));
+    found.map(|(index, _)| 1 << index).sum()
+}
+
+impl Reader<'_> {
+    /// The probes and targets that a value names. Without a target, all are meant.
+    fn subject(&self, names: &[&Value]) -> Subject {
+        let names = Value::from_iter(names.iter().copied().cloned());
+        let probes = Vec::from_iter(self.history.probes.iter().map(|probe| probe.name));
+        let subject = Subject { probes: named(&names, &probes), targets: named(&names, &TARGETS) };
+        if subject.targets == 0 { subject.all_targets() } else { subject }
+    }
+
+    fn add(&mut self, subject: Subject, (name, value): (&str, &Value), claim: Option<Claim>) {
+        if let Some(claim) = claim.filter(|_| subject.probes != 0) {
+            self.found.push(Statement { subject, claim, quote: format!("{name}: {value}") });
+        }
+    }
+
+    fn read_probe(&mut self, probe: &Value) {
+        self.read_health(self.subject(&[&probe["metadata"]["name"]]), &probe["status"]);
+        for check in items(&probe["status"]["checks"]) {
+            self.read_health(self.subject(&[&check["check"]]), check);
+        }
+    }
+
+    fn read_health(&mut self, subject: Subject, status: &Value) {
+        let (verdict, health) = (&status["verdict"], &status["health"]);
+        let said = match verdict.as_str() {
+            Some("down") => Some(Status::Down),
+            Some("up") => Some(Status::Reachable),
+            _ => None,
+        };
+        self.add(subject, ("verdict", verdict), said.map(Claim::Is));
+        let since = time(&health["since"]);
+        let (said, since) = match health["state"].as_str() {
+            Some("down") => (Some(Status::Down), since.map(Claim::FailingSince)),
+            Some("degraded") => (Some(Status::Failing), since.map(Claim::FailingSince)),
+            Some("recovering") => (Some(Status::Up), since.map(Claim::NoFailureSince)),
+            Some("up") => (Some(Status::Up), since.map(Claim::UpSince)),
+            Some("no data" | "pending") => (Some(Status::NoData), None),
+            _ => (None, None),
+        };
+        let zones = |field: &str| Some(named(&health[field], &ZONES)).filter(|zones| *zones != 0);
+        let failing = zones("failingZones").map(Claim::FailsFrom);
+        let working = zones("workingZones").map(Claim::WorksFrom);
+        for claim in [said.map(Claim::Is), since, failing, working] {
+            self.add(subject, ("health", health), claim);
+        }
+        self.read_outage(subject, &status["outage"]);
+        self.read_outage(subject, &health["outage"]);
+    }
+
+    fn read_incident(&mut self, incident: &Value) {
+        self.read_outage(self.subject(&[&incident["probes"]]), &incident["outage"]);
+        for alert in items(&incident["alerts"]).map(|alert| &alert["status"]) {
+            self.read_outage(self.subject(&[&alert["slo"]]), &alert["outage"]);
+        }
+    }
+
+    fn read_outage(&mut self, subject: Subject, fields: &Value) {
+        let Some(start) = time(&fields["startedAt"]) else { return };
+        let has_pauses = fields["relapses"] != 0;
+        // The field leaves the pauses out.
+        let length = length(&fields["seconds"]).filter(|_| !has_pauses);
+        let end = time(&fields["endedAt"]);
+        let outage = Outage { start: Some(start), end, length, has_pauses, listed: None };
+        self.add(subject, ("outage", fields), Some(Claim::Outage(outage)));
+        let count = |field: &str| fields[field].as_u64().map(|count| count as usize);
+        let (end, good) = (time(&fields["lastBadAt"]), count("goodRuns"));
+        let runs = count("badRuns").map(|bad| Claim::Runs { start, end, bad, good });
+        self.add(subject, ("outage", fields), runs);
+    }
+
+    fn read_uptime(&mut self, probe: &Value) {
+        let name = &probe["metadata"]["name"];
+        let (subject, down) = (self.subject(&[name]), &probe["downSeconds"]);
+        self.add(subject, ("downSeconds", down), length(down).map(Claim::Downtime));
+        self.read_share(subject, &probe["uptime"]);
+        for entry in items(&probe["outages"]) {
+            self.read_entry(self.subject(&[name, &entry["target"]]), entry);
+        }
+    }
+
+    fn read_share(&mut self, subject: Subject, uptime: &Value) {
+        let ppm = uptime.as_f64().map(|share| Between::exactly((share * 1e6) as i64));
+        self.add(subject, ("uptime", uptime), ppm.map(Claim::Uptime));
+    }
+
+    fn read_entry(&mut self, subject: Subject, entry: &Value) {
+        let extent = match entry["isPartial"].as_bool() {
+            Some(true) => Extent::Partial,
+            Some(false) => Extent::Full,
+            None => Extent::Unstated,
+        };
+        let outage = Outage {
+            start: time(&entry["start"]),
+            end: time(&entry["end"]).filter(|_| entry["isOngoing"] != true),
+            length: length(&entry["seconds"]).filter(|_| entry["noDataSeconds"] == 0),
+            has_pauses: false,
+            listed: Some(extent),
+        };
+        self.add(subject, ("outage", entry), Some(Claim::Outage(outage)));
+    }
+
+    fn read_service(&mut self, service: &Value) {
+        let (subject, state) = (self.subject(&[&service["name"]]), &service["state"]);
+        let status = match state.as_str() {
+            Some("down") => Status::AllDown,
+            Some("partly") => Status::Failing,
+            Some("working") => Status::Up,
+            _ => Status::NoData,
+        };
+        self.add(subject, ("state", state), Some(Claim::Is(status)));
+        let regions = Some(named(&service["regions"], &ZONES)).filter(|zones| *zones != 0);
+        self.add(subject, ("regions", &service["regions"]), regions.map(Claim::FailsFrom));
+        self.read_share(subject, &service["uptime"]);
+        for entry in items(&service["outages"]) {
+            self.read_entry(subject, entry);
+        }
+    }
+}

@@ -1,0 +1,207 @@
+//! Decides whether a statement is true of the requests that the targets have seen.
+//!
+//! Each time may be off by one interval. A statement that could be true passes: this file knows no
+//! threshold, quorum or recovery period of the product. `outages.rs` has the times of outages.
+
+use std::collections::BTreeSet;
+
+use probity_proto::times::MINUTE_US;
+
+use crate::claims::{Between, Claim, Statement, Status, Subject};
+use crate::history::{Act, Set, has};
+use crate::outages::Outages;
+use crate::truth::{Lane, Truth};
+
+/// Returns why a statement is false.
+pub(crate) fn refute(truth: &Truth<'_>, statement: &Statement) -> Option<&'static str> {
+    let lanes = truth.lanes(statement.subject);
+    let (view, outages) = (View { truth, lanes: &lanes }, Outages::of(truth, &lanes));
+    let unless = |is_true: bool, why| if is_true { None } else { Some(why) };
+    match &statement.claim {
+        Claim::Is(status) => view.refute_status(*status),
+        Claim::Outage(outage) => outages.refute(outage),
+        Claim::FailingSince(at) => unless(outages.has_onset(*at), "no zone began to fail then"),
+        Claim::FailingFor(length) => {
+            unless(outages.has_lasted(*length), "no zone began to fail that long ago")
+        }
+        Claim::UpSince(at) => unless(!outages.was_down_after(*at), "it was down later"),
+        Claim::NoFailureSince(at) => {
+            unless(outages.has_ended_at(*at), "the last failure was at another time")
+        }
+        Claim::Runs { start, end, bad, good } => view.refute_runs((*start, *end), *bad, *good),
+        Claim::Strip { zone, marks } => unless(view.has_strip(*zone, marks), "the runs differ"),
+        Claim::FailsFrom(zones) => {
+            unless(view.in_each(*zones, |lane| view.may_fail(lane)), "a named zone does not fail")
+        }
+        Claim::FailedFrom(zones) => {
+            let has_failed = |lane: &Lane<'_>| lane.runs.iter().any(|run| run.is_bad);
+            unless(view.in_each(*zones, has_failed), "a named zone has never failed")
+        }
+        Claim::WorksFrom(zones) => {
+            unless(view.in_each(*zones, |lane| !view.surely_fails(lane)), "a named zone fails")
+        }
+        Claim::TargetsDown { down, all } => view.refute_targets(*down, *all),
+        Claim::Banner { named, more } => {
+            let unnamed = view.probes_down().into_iter().filter(|probe| !has(*named, *probe));
+            unless(unnamed.count() <= *more, "more probes are down")
+        }
+        Claim::ProbesUp(up) => {
+            let all = BTreeSet::from_iter(lanes.iter().map(|lane| lane.probe)).len();
+            let new = truth.history.probes.len() - all;
+            unless(up + view.probes_down().len() <= all + new, "fewer probes are up")
+        }
+        Claim::ProbesWithOutage(count) => outages.refute_probe_count(*count),
+        Claim::Downtime(length) => outages.refute_downtime(*length),
+        Claim::Uptime(ppm) => outages.refute_uptime(*ppm),
+        Claim::Lists(entries) => {
+            unless(outages.are_listed(entries), "an outage that has paged is missing")
+        }
+    }
+}
+
+/// The lanes of a subject at present.
+struct View<'a> {
+    truth: &'a Truth<'a>,
+    lanes: &'a [Lane<'a>],
+}
+
+impl View<'_> {
+    fn current(&self) -> impl Iterator<Item = &Lane<'_>> {
+        self.lanes.iter().filter(|lane| !lane.is_removed)
+    }
+
+    /// Whether one of the last two runs was bad, now or an interval ago.
+    fn has_just_failed(&self, lane: &Lane<'_>) -> bool {
+        !lane.is_removed && lane.latest(self.truth.now_us, 2).iter().any(|run| run.is_bad)
+    }
+
+    /// Also true between scattered errors, and for some runs after the last one.
+    fn may_fail(&self, lane: &Lane<'_>) -> bool {
+        let has_failed = lane.latest(self.truth.now_us, 4).iter().any(|run| run.is_bad);
+        !lane.is_removed && (has_failed || self.truth.is_at_risk(lane))
+    }
+
+    /// Whether the last two runs were bad, now and throughout the last interval.
+    fn surely_fails(&self, lane: &Lane<'_>) -> bool {
+        let now_us = self.truth.now_us;
+        let runs = lane.latest(now_us, 2);
+        let is_fresh = runs.last().is_some_and(|run| run.at_us >= now_us - lane.interval_us);
+        !lane.is_removed && is_fresh && runs.len() > 2 && runs.iter().all(|run| run.is_bad)
+    }
+
+    fn in_each(&self, zones: Set, is_true: impl Fn(&Lane<'_>) -> bool) -> bool {
+        let mut named = (0..self.truth.history.zones).filter(|zone| has(zones, *zone));
+        named.all(|zone| self.lanes.iter().any(|lane| lane.zone == zone && is_true(lane)))
+    }
+
+    fn checks(&self) -> impl Iterator<Item = &[Lane<'_>]> {
+        self.lanes.chunk_by(|a, b| a.check() == b.check()).filter(|check| !check[0].is_removed)
+    }
+
+    fn is_surely_down(&self, check: &[Lane<'_>]) -> bool {
+        check.iter().all(|lane| self.surely_fails(lane))
+    }
+
+    fn probes_down(&self) -> BTreeSet<usize> {
+        self.checks().filter(|check| self.is_surely_down(check)).map(|c| c[0].probe).collect()
+    }
+
+    /// Whether a restart or a change may have interrupted the results.
+    fn is_unsettled(&self) -> bool {
+        let interval_us = self.lanes.iter().map(|lane| lane.interval_us).max().unwrap_or(0);
+        let from_us = self.truth.now_us - 3 * interval_us - 2 * MINUTE_US;
+        let mut acts = self.truth.past_acts().filter(|(at_us, _)| *at_us > from_us);
+        self.lanes.is_empty()
+            || acts.any(|(_, act)| !matches!(act, Act::Browse | Act::BrowseAndType))
+    }
+
+    fn refute_status(&self, status: Status) -> Option<&'static str> {
+        let now_us = self.truth.now_us;
+        // A zone in which a target has never worked may have no access to it.
+        let has_broken =
+            |lane: &Lane<'_>| self.surely_fails(lane) && lane.has_worked_before(now_us);
+        let is_stale = |lane: &Lane<'_>| lane.latest(now_us, 0).is_empty();
+        let is_any_down = self.checks().any(|check| self.is_surely_down(check));
+        let (is_true, why) = match status {
+            Status::AllDown => (
+                self.current().any(|lane| self.has_just_failed(lane))
+                    && self.current().all(|lane| self.has_just_failed(lane) || is_stale(lane)),
+                "a zone or a target works",
+            ),
+            Status::Down => {
+                (self.current().any(|lane| self.has_just_failed(lane)), "the latest runs are good")
+            }
+            Status::Failing => (self.current().any(|lane| self.may_fail(lane)), "it was repaired"),
+            Status::Up => (!is_any_down && !self.current().any(has_broken), "a zone fails"),
+            Status::Reachable => (!is_any_down, "all zones fail"),
+            Status::Resolved => {
+                (!self.current().any(|lane| self.surely_fails(lane)), "a zone still fails")
+            }
+            Status::Failed => {
+                (self.lanes.iter().flat_map(|lane| lane.runs).any(|r| r.is_bad), "it never failed")
+            }
+            Status::NoData => (self.is_unsettled(), "all runs were reported"),
+        };
+        (!is_true).then_some(why)
+    }
+
+    fn refute_targets(&self, down: usize, all: usize) -> Option<&'static str> {
+        let least = self.checks().filter(|check| self.is_surely_down(check)).count();
+        let has_failed = |check: &&[Lane<'_>]| check.iter().any(|lane| self.has_just_failed(lane));
+        let is_true = (least..=self.checks().filter(has_failed).count()).contains(&down);
+        (!is_true || all != self.checks().count()).then_some("another number of targets is down")
+    }
+
+    /// The runs of all lanes bound a count from above. The lanes that have failed in one check
+    /// bound it from below, because the statement may be about that check alone.
+    fn refute_runs(
+        &self,
+        (start, end): (Between, Option<Between>),
+        bad: usize,
+        good: Option<usize>,
+    ) -> Option<&'static str> {
+        let end = end.unwrap_or(Between::exactly(self.truth.now_us));
+        let (mut most, mut least) = ([0; 2], Vec::new());
+        for check in self.lanes.chunk_by(|a, b| a.check() == b.check()) {
+            let slack_us = check[0].interval_us;
+            let (mut sure, mut is_meant) = ([0; 2], false);
+            for lane in check {
+                for run in lane.between(start.0 - slack_us, end.1 + slack_us) {
+                    most[usize::from(run.is_bad)] += 1;
+                    is_meant |= run.is_bad;
+                }
+                let inner = Vec::from_iter(lane.between(start.1 + slack_us, end.0 - slack_us));
+                let counts = lane.has_worked_before(start.0) || check.len() == 1;
+                if let Some(last) = inner.iter().rposition(|run| run.is_bad).filter(|_| counts) {
+                    inner[..=last].iter().for_each(|run| sure[usize::from(run.is_bad)] += 1);
+                }
+            }
+            least.extend(is_meant.then_some(sure));
+        }
+        if bad > most[1] || good.is_some_and(|good| good > most[0]) {
+            return Some("there were fewer runs in that time");
+        }
+        let fits = |sure: &[usize; 2]| bad >= sure[1] && good.is_none_or(|good| good >= sure[0]);
+        (!least.iter().any(fits)).then_some("there were more runs in that time")
+    }
+
+    /// The latest good runs may not have been reported yet.
+    fn has_strip(&self, zone: usize, marks: &str) -> bool {
+        let own = Vec::from_iter(self.lanes.iter().filter(|lane| lane.zone == zone));
+        let is_shared = own.windows(2).any(|pair| pair[0].check() == pair[1].check());
+        let shows = |lane: &&Lane<'_>| {
+            let all = String::from_iter(lane.runs.iter().map(|r| if r.is_bad { 'x' } else { '.' }));
+            let unreported = lane.latest(self.truth.now_us, 1).len();
+            // The failures of a zone in which the target has never worked are shown as missed.
+            !lane.has_worked_before(lane.runs[0].at_us)
+                || (0..=unreported).any(|cut| all[..all.len() - cut].ends_with(marks))
+        };
+        is_shared || own.iter().any(shows)
+    }
+}
+
+/// The subjects that a page says are failing.
+pub(crate) fn paged(statements: &[Statement]) -> impl Iterator<Item = Subject> {
+    let is_page = |s: &&Statement| matches!(s.claim, Claim::Is(Status::Down | Status::Failing));
+    statements.iter().filter(is_page).map(|statement| statement.subject)
+}
