@@ -1,5 +1,7 @@
 //! Tests that every `automatic` fault is undone when one or more of its processes die (SIGKILL) or
 //! hang (SIGSTOP). Afterwards the host must be as it was before the fault.
+//! The tests compare nftables, packet queues, qdiscs, routes, mounts, cgroups, processes and
+//! tracked connections.
 //!
 //! Three processes take part. The client asks for the fault: it is `probity fault run`, or a prober
 //! in a game day. The injector accepts the request, and its worker injects the fault. Some test

@@ -5,6 +5,10 @@
 //! scheduling thread wakes up only about fifty times a second, however many slots there are.
 //! Blocking work (files, decompression) belongs on tokio's blocking threads, because it would delay
 //! all other runs of the lane.
+//!
+//! Runs start on whole milliseconds, so that one wake-up starts several runs. A run that starts
+//! alone finds cold caches, and costs several times as much processor time. In larger groups, runs
+//! would wait for each other, and that wait would be measured as latency.
 
 use std::collections::VecDeque;
 use std::io;

@@ -1,4 +1,5 @@
 //! Checks the pinned seeds in `bugs.txt` and `cases.txt`.
+//! For a seed in `cases.txt`, a counter shows that it still reaches its rare state.
 //!
 //! A change of timing can make a seed miss its aim, which fails the test. With
 //! `PROBITY_SEARCH=500`, the test tries up to 500 seeds for each such line, and writes the one that

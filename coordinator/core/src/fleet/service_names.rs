@@ -5,6 +5,8 @@
 //! Another zone may take it only if no own prober exists, or if all own results are NXDOMAIN.
 //! An own prober keeps trying, because a probe is often applied before its Service. Once the name
 //! exists there, the check comes back permanently. A failure of the resolver shows neither.
+//! Until then, only the zone in which the check first succeeds counts, and the own prober runs it
+//! regardless of `count` and `quorum`.
 //!
 //! NXDOMAIN does not move a target that was discovered in the coordinators' own cluster.
 

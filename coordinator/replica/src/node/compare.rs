@@ -7,6 +7,9 @@
 //!
 //! After an upgrade, a majority may not exist. So until a quorum is aligned, the leader's state
 //! counts as the right one: the notifications that went out came from that state.
+//!
+//! The members can miss a record that was corrupted in memory until that record is written again,
+//! which takes up to 256 comparisons (`ROUNDS_MAX` in `state_chunks.rs`).
 
 use probity_core::state_differences::{self, is_unaligned};
 use probity_proto::v1::peer_message::Message as Peer;

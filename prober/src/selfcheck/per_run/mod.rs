@@ -6,6 +6,10 @@
 //!
 //! The gateway and the resolver count as lost only if they have answered the same test before. The
 //! prober learns that after runs that used them, so it sends nothing while it probes only its host.
+//!
+//! A gateway is lost if it does not respond to ARP, or no longer responds to a ping or a connection
+//! to port 53. A refused connection is a response. A name server is lost if it no longer answers a
+//! query for the root zone, or returns `SERVFAIL`. Each test has three attempts of one second.
 
 pub(super) mod routes;
 mod witness;

@@ -1,4 +1,7 @@
 //! Opens the client's end of a tunnel: the proxy, the web server's TLS, then the WebSocket.
+//!
+//! If the host name has several addresses, the client tries the next one after a failure, a status
+//! of 429 or 5xx, or `HEAD_START`. With `HTTPS_PROXY`, the proxy chooses the address.
 
 use std::io;
 use std::net::SocketAddr;
