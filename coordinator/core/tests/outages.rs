@@ -372,7 +372,7 @@ fn regular_short_failures_are_no_recovery() {
     on_call.break_(&[JOBS, HOME]);
     on_call.run(30);
     for second in 1..60 {
-        on_call.break_(if second % 8 == 0 { &[JOBS] } else { &[] });
+        on_call.break_(if second % 4 == 0 { &[JOBS] } else { &[] });
         on_call.run(1);
         assert!(second < 30 || newest_summary(&on_call).contains("is failing"), "{second}");
     }

@@ -25,8 +25,12 @@ pub use crate::streak::{Streak, standing};
 const RECOVERY_RUNS: u64 = 2;
 /// Scattered errors can pause for this many runs of a prober.
 const PAUSE_RUNS_MAX: u64 = 8;
+/// They count as going on while a prober has had at most this many good runs since the last one.
+const GOING_ON_RUNS_MAX: u64 = 3;
 /// If the failing probers fall silent, good runs of any other end their failure after this long.
 const OVERDUE_US: i64 = 2 * 60 * 1_000_000;
+/// Longer intervals count as this, so that no sum of times overflows.
+const INTERVAL_US_MAX: u64 = 1 << 50;
 
 /// A time in which runs failed, from the first bad one until a recovery.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -88,13 +92,20 @@ pub struct Timeline {
     streaks: Vec<Streak>,
     failures: Vec<Failure>,
     interval_us: i64,
+    former_zones: Vec<usize>,
 }
 
 impl Timeline {
-    /// Finds the failures among the runs.
-    pub fn of(streaks: Vec<Streak>) -> Timeline {
-        let interval_us = streaks.iter().map(|s| s.until_us - s.last_us).max().unwrap_or(0);
-        Timeline { failures: failure::find(&streaks, interval_us), streaks, interval_us }
+    /// Finds the failures among the runs of a check with this interval.
+    pub fn of(streaks: Vec<Streak>, interval_us: u64) -> Timeline {
+        let interval_us = interval_us.min(INTERVAL_US_MAX) as i64;
+        let failures = failure::find(&streaks, interval_us);
+        Timeline { streaks, failures, interval_us, former_zones: Vec::new() }
+    }
+
+    /// Says that a zone no longer runs the check, so that any later good run ends its failure.
+    pub fn add_former_zone(&mut self, zone: usize) {
+        self.former_zones.push(zone);
     }
 
     /// The failures of all zones. Those of one zone are in order.
@@ -181,14 +192,14 @@ impl Timeline {
     /// Whether a failure has no later result, and the results of other zones do not replace it.
     pub fn is_ongoing(&self, failure: &Failure) -> bool {
         let end_us = failure.time_us.end;
-        let has_worked_long =
-            |s: &Streak| !s.is_bad && s.last_us - s.first_us.max(end_us) > OVERDUE_US;
-        failure.is_open && !self.streaks.iter().any(has_worked_long)
+        let overdue_us = if self.former_zones.contains(&failure.zone) { -1 } else { OVERDUE_US };
+        let has_worked = |s: &Streak| !s.is_bad && s.last_us - s.first_us.max(end_us) > overdue_us;
+        failure.is_open && !self.streaks.iter().any(has_worked)
     }
 
-    /// Whether the errors of a period are scattered, and the next one is not overdue.
+    /// Whether the errors of a period are scattered, and the last one is among the latest runs.
     pub fn keeps_failing(&self, period: &Period) -> bool {
-        period.is_scattered && self.good_runs(&(period.last_bad_us..i64::MAX)) <= PAUSE_RUNS_MAX
+        period.is_scattered && self.good_runs(&(period.last_bad_us..i64::MAX)) <= GOING_ON_RUNS_MAX
     }
 
     /// The most good runs that one prober of a failing zone had in a time.

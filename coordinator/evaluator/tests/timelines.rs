@@ -30,7 +30,7 @@ fn timeline(histories: &str) -> Timeline {
             first_us = until_us;
         }
     }
-    Timeline::of(streaks)
+    Timeline::of(streaks, INTERVAL as u64)
 }
 
 /// Positions of runs. `>` marks a period that lasts, `?` an unseen end, and `~` scattered errors.
@@ -73,6 +73,16 @@ fn period_lasts_from_the_first_bad_run_until_a_recovery() {
 }
 
 #[test]
+fn good_run_elsewhere_ends_the_failure_of_a_zone_that_has_lost_the_check() {
+    let mut timeline = timeline(".xxx____|____....");
+    assert_eq!(draw(&timeline.periods()), "1-3>");
+
+    timeline.add_former_zone(0);
+
+    assert_eq!(draw(&timeline.periods()), "1-3?");
+}
+
+#[test]
 fn lone_prober_does_not_date_the_failure_of_its_zone() {
     let all = timeline(".....xxxx... .....xxxx... xxxxxxxxxxxx");
 
@@ -98,8 +108,8 @@ fn counts_belong_to_their_time_and_to_the_zones_that_failed() {
 }
 
 #[test]
-fn scattered_errors_go_on_until_the_ninth_good_run() {
-    for (history, expected) in [(".x.x........", true), (".x.x.........", false), (".xx.", false)] {
+fn scattered_errors_go_on_until_the_fourth_good_run() {
+    for (history, expected) in [(".x.x...", true), (".x.x....", false), (".xx.", false)] {
         let timeline = timeline(history);
 
         assert_eq!(timeline.keeps_failing(&timeline.periods()[0]), expected, "{history}");

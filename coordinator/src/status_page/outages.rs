@@ -23,6 +23,8 @@ const DOWN_SHARE: f64 = 0.9;
 /// The weight of all targets of a probe together, and what rounding can take from it.
 const WHOLE: i64 = 1_000_000;
 const ROUNDING: i64 = 1_000;
+/// The end of a time that still lasts.
+const ONGOING: i64 = i64::MAX;
 
 /// The outages that ended last or still last, newest first. The probers see a change at different
 /// moments within `interval_us`.
@@ -48,6 +50,7 @@ pub(super) fn of_service(probes: &[History], interval_us: i64) -> Vec<ServiceOut
     for group in &groups {
         let mut entry = of_group(group);
         let Range { start, end } = in_us(entry.start..entry.end);
+        let end = if entry.is_ongoing { ONGOING } else { end };
         let is_all_of_it = |parts: &&[Range<i64>]| {
             (parts[0].start - start).abs() <= interval_us
                 && (end - parts[parts.len() - 1].end).abs() <= interval_us
@@ -59,8 +62,11 @@ pub(super) fn of_service(probes: &[History], interval_us: i64) -> Vec<ServiceOut
         entries.push(entry);
     }
     for (parts, _) in full.iter().zip(is_listed).filter(|(_, is_listed)| !is_listed) {
-        let entry = of_parts(parts);
-        let is_ongoing = all.iter().any(|o| o.is_ongoing && o.end == entry.end);
+        let is_ongoing = parts.iter().any(|part| part.end == ONGOING);
+        let known_us = all.first().map_or(0, |latest| latest.end.as_microsecond());
+        let until_known =
+            |part: &Range<i64>| part.start..if part.end == ONGOING { known_us } else { part.end };
+        let entry = of_parts(&Vec::from_iter(parts.iter().map(until_known)));
         if entry.end.duration_since(entry.start).as_micros() > interval_us.into() {
             entries.push(ServiceOutage { is_ongoing, is_partial: false, ..entry });
         }
@@ -96,7 +102,11 @@ fn full_times(probe: &History) -> Vec<Range<i64>> {
         if own.is_empty() && outage.own_down_seconds() >= DOWN_SHARE * outage.watched_seconds() {
             own.extend(outage.parts());
         }
-        parts.extend(own.into_iter().map(|time| (in_us(time), weight)));
+        for time in own {
+            let lasts = outage.is_ongoing && time.end == outage.end;
+            let Range { start, end } = in_us(time);
+            parts.push((start..if lasts { ONGOING } else { end }, weight));
+        }
     }
     overlap(parts, WHOLE - ROUNDING)
 }
@@ -163,6 +173,20 @@ mod tests {
 
             let found = found.iter().map(|outage| (outage.seconds, outage.is_partial));
             assert_eq!(Vec::from_iter(found), expected, "{case}");
+        }
+    }
+
+    #[test]
+    fn ongoing_outage_is_full_only_while_all_targets_still_fail() {
+        for (lasting, expected) in [(2, &[(true, false)][..]), (1, &[(true, true), (false, false)])]
+        {
+            let mut history = probe(&[[100, 205], [100, 200]]);
+            history.outages[..lasting].iter_mut().for_each(|outage| outage.is_ongoing = true);
+
+            let found = of_service(&[history], INTERVAL_US);
+
+            let found = found.iter().map(|outage| (outage.is_ongoing, outage.is_partial));
+            assert_eq!(Vec::from_iter(found), expected);
         }
     }
 

@@ -56,6 +56,10 @@ impl Targets {
         self.0.contains_key(key)
     }
 
+    pub(super) fn is_removed(&self, key: &str) -> bool {
+        self.0.get(key).is_none_or(|target| target.added_ms.is_none())
+    }
+
     pub(super) fn add(&mut self, key: &str, cells: &[TimeCell]) {
         let target = self.0.entry(key.to_owned()).or_default();
         for cell in cells {

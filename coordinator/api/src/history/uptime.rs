@@ -161,6 +161,9 @@ impl Uptime {
         }
         history.outages =
             self.outages.list(|span| targets.at(span.from_ms.midpoint(span.until_ms)) as f64);
+        for outage in &mut history.outages {
+            outage.is_ongoing &= !self.targets.is_removed(&outage.target);
+        }
         let estimated = self.estimated_outages(&total).into_iter();
         let estimated =
             estimated.map(|span| DownPeriod { is_estimate: true, ..join_parts(&[span], 1.0) });
@@ -325,7 +328,8 @@ mod tests {
             DownSpan { from_ms, until_ms: from_ms + 600_000, down_ms: 600_000 }
         };
         let total = vec![cell(0, [60, 0]), cell(1, [20, 10])];
-        let removed = Times { total, outages: vec![span(70)], ..Times::default() };
+        let removed =
+            Times { total, outages: vec![span(70)], is_ongoing: true, ..Times::default() };
         let total = vec![cell(0, [60, 0]), cell(1, [60, 10]), cell(2, [60, 0])];
         let kept = Times { total, outages: vec![span(100)], ..Times::default() };
 
@@ -336,5 +340,6 @@ mod tests {
         assert_eq!(history.total.down_seconds, [0.0, 900.0, 0.0, 0.0]);
         let outages = history.outages.iter().map(|o| (o.target.as_str(), o.down_seconds));
         assert_eq!(Vec::from_iter(outages), [("old", 300.0), ("new", 600.0)]);
+        assert!(!history.outages[0].is_ongoing);
     }
 }

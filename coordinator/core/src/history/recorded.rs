@@ -7,6 +7,7 @@ use probity_evaluator::timeline::{Timeline, union};
 use probity_proto::v1::{CheckRecord, Verdict};
 
 use super::streaks::{self, Latest, Outcome, Streak};
+use crate::checks::assign::JOB;
 use crate::checks::verdict::{self, Unit};
 use crate::checks::zones::record;
 use crate::state::State;
@@ -38,6 +39,8 @@ pub(crate) struct Recorded {
     pub(crate) timeline: Timeline,
     /// The names of the timeline's zones.
     pub(crate) zones: Vec<String>,
+    /// Whether the runs are the reports of a job.
+    pub(crate) is_job: bool,
     /// Streaks that ended before this time are missing, or have no counts.
     pub(crate) complete_from_us: i64,
 }
@@ -49,7 +52,13 @@ fn all_streaks<'a>(state: &'a State, check: &str) -> impl Iterator<Item = Streak
 }
 
 /// Reads the streaks that reach into a time, without the runs after it.
-pub(crate) fn read(state: &State, check: &str, time_us: &Range<i64>, failing: Failing) -> Recorded {
+pub(crate) fn read(
+    state: &State,
+    check: &str,
+    time_us: &Range<i64>,
+    failing: Failing,
+    interval_us: u64,
+) -> Recorded {
     let mut all = Vec::from_iter(all_streaks(state, check));
     all.retain(|streak| streak.until_us > time_us.start && streak.from_us < time_us.end);
     if matches!(failing, Failing::Slow(_)) {
@@ -60,8 +69,12 @@ pub(crate) fn read(state: &State, check: &str, time_us: &Range<i64>, failing: Fa
     let (converted, zones) =
         streaks::for_builder(&all, |outcome| failing.includes(outcome), Streak::is_outage);
     Recorded {
-        timeline: Timeline::of(converted.iter().filter_map(|s| s.before(time_us.end)).collect()),
+        timeline: Timeline::of(
+            converted.iter().filter_map(|s| s.before(time_us.end)).collect(),
+            interval_us,
+        ),
         zones: zones.into_iter().map(|zone| String::from_utf8_lossy(zone).into_owned()).collect(),
+        is_job: all.iter().any(|streak| streak.prober == JOB.as_bytes()),
         complete_from_us: uncounted.fold(lost_until_us, i64::max),
     }
 }
@@ -85,14 +98,12 @@ pub(crate) fn zones_needed(state: &State, check: &str) -> usize {
     match explanation.unit {
         Unit::Zones => explanation.needed,
         Unit::Probers => {
-            explanation.needed.div_ceil(explanation.counted.div_ceil(zones(state, check)).max(1))
+            let all = state.checks.get(check).map_or(&[][..], record::all);
+            let zones = all.iter().filter(|zone| zone.is_placed).count().max(1);
+            let probers_per_zone = explanation.counted.div_ceil(zones).max(1);
+            explanation.needed.div_ceil(probers_per_zone)
         }
     }
-}
-
-fn zones(state: &State, check: &str) -> usize {
-    let all = state.checks.get(check).map_or(&[][..], record::all);
-    all.iter().filter(|zone| zone.is_placed).count().max(1)
 }
 
 /// The recent times in which probers had failed for `downAfter` runs. A time ends at `i64::MAX`
@@ -114,7 +125,7 @@ pub fn down_times(state: &State, check: &CheckRecord) -> DownTimes {
         |outcome| Failing::Bad.includes(outcome),
         |streak| streak.runs_or_slots(check.interval_us) >= runs_min,
     );
-    let timeline = Timeline::of(converted);
+    let timeline = Timeline::of(converted, check.interval_us);
     let until_now = |time: &Range<i64>| time.start..time.end.min(state.now()).max(time.start + 1);
     let mut zones: BTreeMap<String, Vec<Range<i64>>> = BTreeMap::new();
     for failure in timeline.failures().iter().filter(|failure| failure.is_of_zone()) {

@@ -408,6 +408,7 @@ fn site_down(name: &str, zone: &str) -> Part {
         Some(AlertEvidence { observed: Some(observed), problem: Some(down), ..Default::default() });
     alert.episode.slo = name.to_owned();
     alert.episode.incident = 1;
+    alert.episode.outage = Some(BadRuns { bad: 3, ..BadRuns::default() });
     alert.words = probity_core::alerting::words::of(&probity_core::State::new(), &alert.episode);
     part(name, alert)
 }

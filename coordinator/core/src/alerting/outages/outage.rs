@@ -1,4 +1,4 @@
-//! The outage behind alerts or a verdict: when it began, how long it lasted, and whether it goes on.
+//! The outage behind alerts or a verdict: its start, its length, and whether it goes on.
 //!
 //! Every surface takes these from here, so they all agree (rule R21). An outage is the union of the
 //! periods that the evaluator finds in the recorded runs of its checks. An alert only says where to
@@ -6,7 +6,6 @@
 //! `alert_counts.rs` stands in where no runs are recorded.
 
 use std::collections::BTreeSet;
-use std::ops::Range;
 
 pub use probity_evaluator::timeline::Period;
 use probity_proto::bugs::{self, Bug};
@@ -21,8 +20,8 @@ use super::{alert_counts, ending, subjects};
 use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::alerts::regional;
 use crate::alerting::{AlertSource, HasSource};
-use crate::checks;
 use crate::checks::zones::record;
+use crate::checks::{self, assign};
 use crate::history::recorded::{self, Failing, Recorded};
 use crate::history::{self, REACH_US};
 use crate::slo::bad_runs;
@@ -85,14 +84,30 @@ pub fn charged(episodes: &[&EpisodeRecord]) -> u64 {
     alert_counts::charged(episodes)
 }
 
+/// The episodes of an incident with the rule and the source of `episode`, including zone tickets.
+fn of_same_rule<'a>(state: &'a State, episode: &EpisodeRecord) -> Vec<&'a EpisodeRecord> {
+    let same = state.episodes.prefix(&key::prefix(&[&episode.namespace, &episode.slo]));
+    let rule = regional::written(&episode.rule);
+    same.filter(|e| e.incident == episode.incident && regional::written(&e.rule) == rule).collect()
+}
+
+/// The episode that has taken the place of a replaced one, or else the episode itself.
+fn last_successor<'a>(state: &'a State, episode: &'a EpisodeRecord) -> &'a EpisodeRecord {
+    if episode.ending() != Ending::Replaced {
+        return episode;
+    }
+    let mut same = of_same_rule(state, episode);
+    same.sort_unstable_by_key(|other| other.number);
+    same.into_iter().fold(episode, |last, next| {
+        let replaces = last.ending() == Ending::Replaced && next.fired_at_us <= last.resolved_at_us;
+        if replaces && next.number > last.number { next } else { last }
+    })
+}
+
 /// The earlier episodes of the same rule whose failure was not over when the next one fired.
 fn continued<'a>(state: &'a State, episode: &EpisodeRecord) -> Vec<&'a EpisodeRecord> {
-    let same = state.episodes.prefix(&key::prefix(&[&episode.namespace, &episode.slo]));
-    let mut earlier = Vec::from_iter(same.filter(|other| {
-        other.number < episode.number
-            && other.incident == episode.incident
-            && regional::written(&other.rule) == regional::written(&episode.rule)
-    }));
+    let mut earlier = of_same_rule(state, episode);
+    earlier.retain(|other| other.number < episode.number);
     earlier.sort_unstable_by_key(|other| std::cmp::Reverse(other.number));
     let mut fired_at_us = episode.fired_at_us;
     earlier.retain(|other| {
@@ -137,7 +152,8 @@ fn from_record(
     episode: &EpisodeRecord,
     earlier: &[&EpisodeRecord],
 ) -> Option<Story> {
-    let Range { start, mut end } = history::time_of(episode)?;
+    let start = own_start_us(episode)?;
+    let mut end = history::time_of(last_successor(state, episode))?.end;
     if bugs::is_active(Bug::ClosedIncidentGrows) && episode.resolved_at_us == 0 {
         end = i64::MAX;
     }
@@ -146,7 +162,8 @@ fn from_record(
     let (checks, failing) = subject_of(state, episode)?;
     let mut all = Vec::new();
     for check in checks {
-        let mut recorded = recorded::read(state, &check, &time_us, failing);
+        let mut recorded =
+            recorded::read(state, &check, &time_us, failing, episode.outage?.interval_us);
         if recorded.complete_from_us > alerted_us {
             return None;
         }
@@ -165,7 +182,10 @@ fn from_record(
     let mut failing_checks = BTreeSet::new();
     for (check, mut recorded) in all {
         recorded.timeline = recorded.timeline.since(start_us);
-        let periods = periods_of(state, &check, &recorded);
+        if episode.is_ongoing() {
+            mark_former_zones(state, &check, &mut recorded);
+        }
+        let periods = periods_of(&recorded);
         let Some(last) = periods.last() else { continue };
         if last.good_us.is_none() || recorded.timeline.keeps_failing(last) {
             failing_checks.insert(check.clone());
@@ -186,10 +206,20 @@ fn by_quorum(recorded: Recorded, failed_us: i64) -> Recorded {
     if agreed.fails_near(failed_us) { Recorded { timeline: agreed, ..recorded } } else { recorded }
 }
 
-fn periods_of(state: &State, check: &str, recorded: &Recorded) -> Vec<Period> {
+/// The verdict decides whether a zone without a prober still counts as failing.
+fn mark_former_zones(state: &State, check: &str, recorded: &mut Recorded) {
+    for (position, zone) in recorded.zones.iter().enumerate() {
+        let mut open = assign::of_check(state, check).filter(|a| a.until_us == 0);
+        if !open.any(|a| record::zone_of(state, &a.prober) == zone) {
+            recorded.timeline.add_former_zone(position);
+        }
+    }
+}
+
+fn periods_of(recorded: &Recorded) -> Vec<Period> {
     let mut periods = recorded.timeline.periods();
     // A job can report at any time, so no run is missing before its next report.
-    if state.checks.get(check).and_then(checks::push_spec).is_some() {
+    if recorded.is_job {
         for period in &mut periods {
             period.is_end_seen = period.good_us.is_some();
             period.is_scattered = false;
@@ -258,7 +288,10 @@ pub fn of_check(state: &State, name: &str) -> Option<Outage> {
 pub fn of_down(state: &State, name: &str) -> Option<Story> {
     let check = state.checks.get(name)?;
     let down_us = recorded::down_since_us(check)?;
-    let recorded = by_quorum(recorded::read(state, name, &(0..i64::MAX), Failing::Bad), down_us);
+    let recorded = by_quorum(
+        recorded::read(state, name, &(0..i64::MAX), Failing::Bad, check.interval_us),
+        down_us,
+    );
     let start_us = recorded.timeline.start_of_outage(down_us, recorded::zones_needed(state, name));
     // The verdict stays while the reports wait for an overloaded coordinator.
     let latest = BadRuns {

@@ -6,7 +6,7 @@ use probity_proto::times::LocalTime;
 use probity_proto::v1::*;
 
 use super::clock;
-use super::problem::{Parts, reasons, subject};
+use super::parts::{Parts, reasons};
 use crate::alerting::HasSource;
 use crate::alerting::outages::outage::Outage;
 use crate::alerting::outages::subjects;
@@ -16,34 +16,35 @@ use crate::state::State;
 /// With a `state`, the parts are about the present.
 pub(super) fn describe(
     episode: &EpisodeRecord,
+    subject: &str,
     outage: Option<Outage>,
     state: Option<&State>,
     observed: &Observed,
     zone: LocalTime<'_>,
 ) -> Parts {
-    let subject = subject(episode);
-    if let Some(parts) = lapsed_domain(&subject, observed) {
+    if let Some(parts) = lapsed_domain(subject, observed) {
         return parts;
     }
     let has_share = has_share(episode, state, observed);
     let is_partial = has_share || !observed.from_job && outage.is_some_and(|o| o.is_scattered);
-    let mut outlook = String::new();
+    let mut outlook = Vec::new();
     if let Some((outage, state)) = outage.zip(state) {
         let since = clock::moment(state, zone, outage.start_us);
-        outlook = count(&outage, &since, observed);
+        outlook.push(count(&outage, &since, observed));
     }
     // The title has the status already.
     let says_more = |run: &&RunDetail| {
         !run.message.is_empty() && run.message != format!("{}, want 200-299", reasons(observed))
     };
     if let Some(run) = observed.run.as_ref().filter(says_more) {
-        outlook += &format!("; {}", run.message);
+        outlook.push(run.message.clone());
     }
     let keeps_returning = is_partial
         && (observed.probers_bad == observed.probers_assigned
             || !observed.failing_zones.is_empty());
     let state = if keeps_returning { "failing" } else { "down" };
-    Parts { outlook, why: reasons(observed), ..Parts::of_state(&subject, state) }
+    let outlook = outlook.join("; ");
+    Parts { outlook, why: reasons(observed), ..Parts::of_state(subject, state) }
 }
 
 /// Says how many runs have failed since the start of the outage.

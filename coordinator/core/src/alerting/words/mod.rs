@@ -15,6 +15,7 @@ mod finding;
 mod group;
 mod mark;
 mod overload;
+mod parts;
 mod problem;
 mod since;
 mod uplink;
@@ -210,21 +211,15 @@ fn from_evidence(
         facts.extend(zones::disconnected(state, observed));
     }
     facts.extend(uplink::hint(state, episode).filter(|_| is_present));
-    if let Some(observed) = observed.filter(|o| o.probers_bad > 0 && !o.from_job) {
-        facts.push(FactKind::SeenFrom.with(seen_from(observed)));
-        facts.push(FactKind::Target.with(observed.target.clone()));
-    }
+    let of_probers = observed.filter(|o| o.probers_bad > 0 && !o.from_job);
+    facts.extend(of_probers.into_iter().flat_map(where_seen));
     facts.push(FactKind::Why.with(parts.why.clone()));
     if !is_outdated {
         facts.push(FactKind::Output.with(problem::output(evidence)));
     }
     let finding = observed.filter(|_| is_present).and_then(|o| finding::sentence(state, o));
     facts.extend(finding.clone().map(|text| FactKind::Finding.with(text)));
-    let headline = match (is_present, parts.past.is_empty()) {
-        (true, _) => parts.present.clone(),
-        (false, false) => parts.past.clone(),
-        (false, true) => format!("when it fired: {}", parts.present),
-    };
+    let headline = if is_present { parts.present.clone() } else { parts.in_the_past() };
     let elsewhere = if is_present { parts.elsewhere.as_str() } else { "" };
     let runbook = own.get(RUNBOOK).filter(|_| !parts.next_step.is_empty());
     Words {
@@ -282,6 +277,10 @@ fn from_stored_texts(episode: &EpisodeRecord, own: &mut BTreeMap<String, String>
         next_step: own.remove(NEXT_STEP).unwrap_or_default(),
         ..Words::default()
     }
+}
+
+fn where_seen(observed: &Observed) -> [Fact; 2] {
+    [FactKind::SeenFrom.with(seen_from(observed)), FactKind::Target.with(observed.target.clone())]
 }
 
 /// Says how many of the assigned probers see the problem, and in which zones.

@@ -9,6 +9,7 @@ use probity_proto::v1::alert_evidence::{
 };
 use probity_proto::v1::*;
 
+use super::parts::{Parts, reasons};
 use super::{clock, copies, doubt, down, overload, warning, zones};
 use crate::alerting::built_in::blind::lacks_network;
 use crate::alerting::outages::outage::{self, Outage};
@@ -18,56 +19,6 @@ use crate::slo::buckets::scaled;
 use crate::slo::impossible::IMPOSSIBLE;
 use crate::slo::partial::PARTIAL;
 use crate::state::State;
-
-/// The parts from which the words about a problem are put together. Empty parts are left out.
-#[derive(Debug, Default)]
-pub(super) struct Parts {
-    /// What is broken for users: `checkout is failing`.
-    pub(super) present: String,
-    /// The same in the past tense. Empty if `present` is quoted instead.
-    pub(super) past: String,
-    /// How bad it is, in a few words: `62 % of runs in the last 5 min`.
-    pub(super) extent: String,
-    /// More about the extent, or its consequence.
-    pub(super) outlook: String,
-    /// The cause, as far as a prober can tell: `connect_refused`.
-    pub(super) why: String,
-    /// What the person who gets the alert should do.
-    pub(super) next_step: String,
-    /// Where the problem is not seen: `It works from office`.
-    pub(super) elsewhere: String,
-}
-
-impl Parts {
-    pub(super) fn of_state(subject: &str, state: &str) -> Parts {
-        let (present, past) = (format!("{subject} is {state}"), format!("{subject} was {state}"));
-        Parts { present, past, ..Parts::default() }
-    }
-
-    /// Names the zones, if only some see the problem.
-    fn in_zones(mut self, observed: &Observed) -> Parts {
-        if !observed.failing_zones.is_empty() {
-            let place = format!(" from {}", zones::list(&observed.failing_zones));
-            self.present += &place;
-            self.past += &place;
-            self.elsewhere = format!(". It works from {}", zones::list(&observed.working_zones));
-        }
-        self
-    }
-
-    /// Puts the extent and the cause behind `headline`.
-    pub(super) fn summary(&self, headline: &str) -> String {
-        match self.extent.is_empty() {
-            true => self.label(headline),
-            false => self.label(&format!("{headline}: {}", self.extent)),
-        }
-    }
-
-    /// Puts the cause behind `headline`.
-    pub(super) fn label(&self, headline: &str) -> String {
-        if self.why.is_empty() { headline.to_owned() } else { format!("{headline} ({})", self.why) }
-    }
-}
 
 /// The annotation with the name that people read instead of the probe's.
 pub const DISPLAY_NAME: &str = "display_name";
@@ -110,7 +61,7 @@ pub(super) fn describe(
     let observed = evidence.observed.clone().unwrap_or_default();
     let present = match &evidence.problem {
         Some(Problem::Down(_)) => {
-            let parts = down::describe(episode, outage, state, &observed, zone);
+            let parts = down::describe(episode, &subject, outage, state, &observed, zone);
             let next_step = if parts.next_step.is_empty() { show_runs } else { parts.next_step };
             return Parts { next_step, ..parts }.in_zones(&observed);
         }
@@ -202,16 +153,6 @@ pub fn since_us(episode: &EpisodeRecord) -> Option<i64> {
         return Some(*since_us);
     }
     None
-}
-
-/// Names the reasons of bad runs. A wrong HTTP status is named by its number.
-pub(super) fn reasons(observed: &Observed) -> String {
-    let status = observed.run.as_ref().map_or(0, |run| run.http_status);
-    let name = |reason: Reason| match reason == Reason::StatusMismatch && status != 0 {
-        true => format!("status {status}"),
-        false => reason.label(),
-    };
-    observed.reasons().map(name).collect::<Vec<_>>().join(", ")
 }
 
 fn percent(part: u64, whole: u64) -> u64 {

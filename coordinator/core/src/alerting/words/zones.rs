@@ -110,7 +110,7 @@ pub(super) fn prober_silent(
     )
 }
 
-/// Adds the zones to which a failure has moved since its evidence was stored, or from which it came.
+/// Adds the zones that failed before or after the evidence was stored.
 pub(super) fn with_all_failed<'a>(
     stored: &'a AlertEvidence,
     failed: &BTreeSet<String>,

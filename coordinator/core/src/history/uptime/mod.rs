@@ -8,6 +8,7 @@
 //! into the segments. A reader settles a copy of the rest.
 
 mod last_release;
+mod outages;
 mod results;
 mod settle;
 mod times;

@@ -4,11 +4,12 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use probity_evaluator::timeline::{self, Extent, GAP_US_MAX, Timeline, overlap, union};
+use probity_evaluator::timeline::{self, GAP_US_MAX, Timeline};
 use probity_proto::times::{HOUR_US, MINUTE_US};
 use probity_proto::v1::OpenHistoryRecord;
 
 use super::last_release;
+use super::outages::Outages;
 use super::times::{DownSpan, TimeCell, Times};
 use crate::history::coding::{put_field, take_field};
 use crate::history::open::ZONES_MAX;
@@ -22,40 +23,6 @@ const OPEN_US: i64 = 15 * MINUTE_US;
 /// The outages of one check between two sweeps of a tier. Further ones are joined with the last.
 const OUTAGES_MAX: usize = 100;
 const WHOLE_PPM: i64 = 1_000_000;
-
-/// The times in which at least one zone failed as a whole.
-#[derive(Debug, Default)]
-pub(super) struct Outages {
-    /// Those with results, oldest first.
-    pub(super) times_us: Vec<Range<i64>>,
-    /// The times without results between them.
-    pub(super) gaps_us: Vec<Range<i64>>,
-    /// Whether a further bad run would continue the last one.
-    pub(super) is_ongoing: bool,
-    /// Whether the parts in which all runs failed are stored too.
-    pub(super) has_full_parts: bool,
-}
-
-impl Outages {
-    fn of(timeline: &Timeline) -> Outages {
-        let whole = || timeline.failures().iter().filter(|f| f.extent == Extent::Zone);
-        let times_us = union(whole().map(|failure| failure.time_us.clone()));
-        let with_gaps = timeline.outages_of_zones(1).into_iter().map(|time| (time, 1));
-        Outages {
-            gaps_us: overlap(with_gaps.chain(times_us.iter().map(|time| (time.clone(), -1))), 1),
-            is_ongoing: times_us.last().is_some_and(|last| {
-                whole().any(|f| f.time_us.end > last.start && timeline.is_ongoing(f))
-            }),
-            has_full_parts: true,
-            times_us,
-        }
-    }
-
-    fn contain(&self, at_us: i64) -> bool {
-        let position = self.times_us.partition_point(|time| time.end <= at_us);
-        self.times_us.get(position).is_some_and(|time| time.start <= at_us)
-    }
-}
 
 /// The streaks that count for the uptime, and what follows from them.
 struct Counted<'a> {
@@ -72,7 +39,10 @@ impl<'a> Counted<'a> {
         let (converted, _) =
             streaks::for_builder(&streaks, |outcome| outcome == Outcome::Bad, Streak::is_outage);
         let standing = timeline::standing(&converted);
-        Counted { streaks, standing, outages: Outages::of(&Timeline::of(converted)) }
+        // The record does not store the interval, but the latest result stands for one.
+        let latest = streaks.iter().max_by_key(|streak| streak.last_us);
+        let interval_us = latest.map_or(0, |streak| streak.until_us.abs_diff(streak.last_us));
+        Counted { streaks, standing, outages: Outages::of(&Timeline::of(converted, interval_us)) }
     }
 }
 

@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use probity_evaluator::timeline::GAP_US_MAX;
 
-use super::settle::Outages;
+use super::outages::Outages;
 use crate::history::streaks::{Outcome, Streak};
 
 /// The streak without the number, the pace and the duration of its runs.

@@ -1,0 +1,39 @@
+//! Selects the evaluator's failures that are outages for the uptime.
+
+use std::ops::Range;
+
+use probity_evaluator::timeline::{Extent, Timeline, overlap, union};
+
+/// The times in which at least one zone failed as a whole.
+#[derive(Debug, Default)]
+pub(super) struct Outages {
+    /// Those with results, oldest first.
+    pub(super) times_us: Vec<Range<i64>>,
+    /// The times without results between them.
+    pub(super) gaps_us: Vec<Range<i64>>,
+    /// Whether a further bad run would continue the last one.
+    pub(super) is_ongoing: bool,
+    /// Whether the parts in which all runs failed are stored too.
+    pub(super) has_full_parts: bool,
+}
+
+impl Outages {
+    pub(super) fn of(timeline: &Timeline) -> Outages {
+        let whole = || timeline.failures().iter().filter(|f| f.extent == Extent::Zone);
+        let times_us = union(whole().map(|failure| failure.time_us.clone()));
+        let with_gaps = timeline.outages_of_zones(1).into_iter().map(|time| (time, 1));
+        Outages {
+            gaps_us: overlap(with_gaps.chain(times_us.iter().map(|time| (time.clone(), -1))), 1),
+            is_ongoing: times_us.last().is_some_and(|last| {
+                whole().any(|f| f.time_us.end > last.start && timeline.is_ongoing(f))
+            }),
+            has_full_parts: true,
+            times_us,
+        }
+    }
+
+    pub(super) fn contain(&self, at_us: i64) -> bool {
+        let position = self.times_us.partition_point(|time| time.end <= at_us);
+        self.times_us.get(position).is_some_and(|time| time.start <= at_us)
+    }
+}
