@@ -18,6 +18,8 @@ use crate::offers;
 
 /// How many probers run a check whose placement has no count.
 pub(crate) const DEFAULT_COUNT: usize = 3;
+/// The chart gives each prober this label.
+pub(crate) const NODE_LABEL: &str = "node";
 
 /// Returns the score of a prober for a check: a hash of the two names. Placement prefers probers
 /// with higher scores.
@@ -147,7 +149,9 @@ pub(crate) struct Candidate {
     pub(crate) is_sick: bool,
     /// The record of a prober does not have this, so `Fleet::of` sets it.
     pub(crate) is_invited: bool,
-    is_for_faults_only: bool,
+    /// Whether it has a node of Kubernetes. `Fleet::of` sets this, from command version 7 on.
+    pub(crate) is_pod: bool,
+    pub(crate) is_for_faults_only: bool,
     labels: BTreeMap<String, String>,
     able: Vec<&'static str>,
     pub(crate) offers: Vec<Capability>,
@@ -166,6 +170,7 @@ impl Candidate {
             presence: Presence::of(prober, now),
             is_sick: prober.sick,
             is_invited: false,
+            is_pod: false,
             is_for_faults_only: zone::is_for_faults_only(prober),
             labels: prober.labels.clone(),
             able: needed_capabilities(&prober.capabilities),

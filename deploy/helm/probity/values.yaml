@@ -73,7 +73,8 @@ coordinator:
   affinity: {}
 
 prober:
-  # With four, one bad node is outvoted, also in exactly two zones, each of which can page.
+  # A check runs on one prober of each node, so one bad node does not page while another has a prober.
+  # Four give two nodes to each of exactly two zones, where each zone can page.
   replicas: 4
   # Additional keys of prober.yaml. This value, secrets, env and volumes also apply to the injector's probers.
   config: {}

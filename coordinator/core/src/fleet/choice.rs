@@ -4,6 +4,7 @@
 //! a written count, it gets the best prober of each zone first, then the second best, and so on.
 //! Zones in which it has worked come first, so it never leaves one because another has joined.
 //! With exactly two zones, each can page alone, and so gets two probers if it has two hosts.
+//! In Kubernetes, two probers of one node would outvote a healthy node, so a check gets only one.
 //!
 //! | Fleet | Default | `zones: all` | `count: 1` |
 //! |---|---|---|---|
@@ -24,10 +25,7 @@ use probity_proto::zone::{self, ZONES_MAX};
 use super::service_names;
 use crate::addresses;
 use crate::checks::zones::record;
-use crate::ranking::{self, Candidate, DEFAULT_COUNT, Presence};
-
-/// The chart gives each prober this label.
-const NODE_LABEL: &str = "node";
+use crate::ranking::{self, Candidate, DEFAULT_COUNT, NODE_LABEL, Presence};
 
 /// The probers that should run a check.
 #[derive(Debug, Default)]
@@ -246,6 +244,10 @@ impl<'a> Chooser<'a, '_> {
         if has_home && all.iter().all(|offer| offer.ability != HostAbility::Home) {
             all.retain(|offer| self.holds(offer.prober));
         }
+        let has_quorum = self.check.zones.as_ref().is_some_and(|zones| zones.has_quorum);
+        if self.placement.count == 0 && !self.placement.all && !has_quorum {
+            keep_one_per_node(&mut all);
+        }
         all.sort_unstable_by_key(|offer| (offer.prober.value_of(label), offer.rank()));
         for alike in all.chunk_by_mut(|a, b| a.prober.value_of(label) == b.prober.value_of(label)) {
             for (round, offer) in alike.iter_mut().enumerate() {
@@ -308,6 +310,21 @@ fn mark_shared_nodes(zone: &mut [Offer<'_>]) {
         let node = offer.prober.value_of(NODE_LABEL);
         offer.shares_node = !node.is_empty() && !taken.insert(node);
     }
+}
+
+/// Keeps the best offer of each node, if there are several nodes. The nodes of two clusters can
+/// have the same name, so the zone is a part of it.
+fn keep_one_per_node<'a>(offers: &mut Vec<Offer<'a>>) {
+    let node_of = |offer: &Offer<'a>| {
+        let votes = offer.prober.is_pod && offer.ability != HostAbility::Unable;
+        votes.then(|| (&offer.prober.zone, offer.prober.label(NODE_LABEL)))
+    };
+    let mut free = BTreeSet::from_iter(offers.iter().filter_map(node_of));
+    if free.len() < 2 {
+        return;
+    }
+    offers.sort_unstable_by_key(Offer::rank);
+    offers.retain(|offer| node_of(offer).is_none_or(|node| free.remove(&node)));
 }
 
 /// Adds the best offer for each value of `key` that `chosen` lacks, up to [`ZONES_MAX`] values.

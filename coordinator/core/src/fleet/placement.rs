@@ -10,7 +10,7 @@ use crate::checks::assign::{self, FirstRun};
 use crate::checks::{verdict, votes, witnesses};
 use crate::maintenance;
 use crate::offers;
-use crate::ranking::{Candidate, Presence, selects};
+use crate::ranking::{Candidate, NODE_LABEL, Presence, selects};
 pub use crate::state::hosts::is_one_host;
 use crate::state::{Rule, State};
 
@@ -60,6 +60,7 @@ impl Fleet {
         let mut all = Vec::from_iter(state.probers.iter().map(|p| Candidate::of(p, state.now())));
         for prober in &mut all {
             prober.is_invited = state.invited.holds(&prober.name);
+            prober.is_pod = state.follows(Rule::Pods) && !prober.label(NODE_LABEL).is_empty();
         }
         all.sort_by(|a, b| a.zone.cmp(&b.zone));
         Fleet(all)

@@ -64,4 +64,7 @@ rules! {
     /// The streaks of the history have counts, slow runs and excused ones, and outlive their
     /// settlement. The uptime stores the evaluator's outages.
     Periods = 7;
+    /// A check runs on one prober of each node of Kubernetes, and pods that a rollout has replaced
+    /// pass the records of their zone on.
+    Pods = 7;
 }

@@ -7,6 +7,7 @@ mod losses;
 mod periods;
 mod placement;
 mod places;
+mod pods;
 mod service_names;
 mod sharing;
 mod spreading;

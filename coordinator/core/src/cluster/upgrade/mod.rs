@@ -21,7 +21,9 @@ use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use prost::Message as _;
 
+use crate::fleet::rebalance;
 use crate::gameday;
+use crate::ranking::NODE_LABEL;
 use crate::refusal::refused;
 use crate::state::{State, audit};
 
@@ -100,5 +102,9 @@ pub(crate) fn migrate(state: &mut State, version: u32) {
     meta.unaligned_members = members;
     older_stores::complete(state, before);
     failed_revocations::complete(state);
+    if state.probers.iter().any(|prober| prober.labels.contains_key(NODE_LABEL)) {
+        // The last release could give a check two probers of one node.
+        rebalance::place_all(state);
+    }
     gameday::abort_for_upgrade(state);
 }
