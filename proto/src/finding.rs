@@ -98,15 +98,12 @@ impl SecondLook {
             Cause::AllAddresses => format!("{subjects} all fail alike ({how})."),
             Cause::PortClosed => format!("{subjects} refuse{s} connections to port {port}."),
             Cause::PortFiltered => {
+                let host = if found.subjects.len() == 1 { "the" } else { "at least one" };
                 format!(
-                    "Port {port} of {subjects} does not respond, and the host responds to pings."
+                    "Port {port} of {subjects} does not respond, and {host} host responds to pings."
                 )
             }
-            Cause::PathEnds => format!(
-                "{subjects} does not respond. The last router on the way that does is {others}, at \
-                 hop {}.",
-                found.hop
-            ),
+            Cause::PathEnds => path_ends(found),
             Cause::NoAnswer => format!("No response comes from {subjects}."),
             Cause::Share => share(found, self.repeats.unwrap_or_default()),
             Cause::SlowApplication => slow_application(found),
@@ -125,6 +122,19 @@ impl SecondLook {
             }
         })
     }
+}
+
+/// A look traces the path to only one address.
+fn path_ends(found: &LookFinding) -> String {
+    let (subjects, router, hop) = (list(&found.subjects), list(&found.others), found.hop);
+    let (verb, way) = match found.subjects.len() {
+        1 => ("does", "the way"),
+        _ => ("do", "the way to one of them"),
+    };
+    format!(
+        "{subjects} {verb} not respond. The last router on {way} that does is {router}, at hop \
+         {hop}."
+    )
 }
 
 fn name_gone(found: &LookFinding) -> String {

@@ -92,7 +92,8 @@ def drop(part=slice(None)):
 
 
 def end_path(net, addresses):
-    net.end_at_second_router(addresses[0])
+    for address in addresses:
+        net.end_at_second_router(address)
 
 
 def old_certificate(index):
@@ -142,6 +143,8 @@ case("all-502", 3, WEB, {"all_addresses": [0, 1, 2]}, answer("502"))
 case("closed", 2, WEB, {"port_closed": [0, 1]}, refuse(), ["port 80"])
 case("closed-post", 1, WEB, {"port_closed": [0]}, refuse(), http={"method": "POST"})
 case("firewall", 1, "tcp://NAME:80", {"port_filtered": [0]}, drop())
+case("firewalls", 2, "tcp://NAME:80", {"port_filtered": [0, 1]}, drop(), ["at least one"])
+case("second-hops", 2, WEB, {"path_ends": [0, 1]}, end_path, [SECOND_ROUTER, "one of them"])
 case("second-hop", 1, WEB, {"path_ends": [0]}, end_path, [SECOND_ROUTER, "hop 2"])
 case("ping", 1, "ping://NAME", {"path_ends": [0]}, end_path, [SECOND_ROUTER, "hop 2"])
 case("no-right", 1, WEB, {"no_answer": [0]}, drop(), placement=ZONE_B)
@@ -162,6 +165,14 @@ case("redirect", 1, WEB, {"redirect": ["https://login.test/"]}, answer("redirect
 case("rate-limit", 3, WEB, {"blocked": []}, answer("429"), ["too many requests"])
 case("bot-wall", 1, WEB, {"blocked": []}, answer("403"), ["forbidden"])
 case("certificate", 1, "https://NAME/", {"certificate_changed": [0]}, old_certificate(0), http=TRUST)
+case(
+    "certificates",
+    2,
+    "https://NAME/",
+    {"certificate_changed": ["certificates.shop.test"]},
+    lambda *where: [old_certificate(index)(*where) for index in (0, 1)],
+    http=TRUST,
+)
 
 # Two troubles at once
 case("two-nodes", 3, WEB, {"some_addresses": [0, 1]}, refuse_first_and_break_second)

@@ -8,6 +8,9 @@
 //! 3. Some addresses fail each try, and the others work.
 //! 4. All tries fail. Then the address, the port, the path or the answer tells why.
 //! 5. A share of the repeats fails.
+//!
+//! A finding names one of several addresses only if another one works, because its reader goes to
+//! that server.
 
 use std::net::IpAddr;
 
@@ -16,7 +19,7 @@ use probity_proto::v1::{Cause, LookFinding, LookStep, LookTry, Reason, Repeats};
 
 use super::evidence::{Evidence, Try, summary};
 use super::plan::{Question, SLOW_DNS, is_silent};
-use super::usual::{Usual, peer_of};
+use super::usual::{Usual, addresses_of, peer_of};
 use crate::run::RunResult;
 
 /// An address is broken if it has failed this often, and never worked.
@@ -196,13 +199,20 @@ impl Case<'_> {
             return are_alike.then(|| everywhere(Cause::PortClosed));
         }
         if is_silent(run.reason) {
+            if all.len() > 1 && !are_alike {
+                return None;
+            }
             return self.of_path().or_else(|| are_alike.then(|| everywhere(Cause::NoAnswer)));
         }
         let is_of_certificate = run.reason.label().starts_with("tls_")
             && !matches!(run.reason, Reason::TlsTimeout | Reason::TlsHandshake);
         if is_of_certificate && changed(Usual::has_other_certificate).is_some() {
-            let peer = peer_of(run)?.ip();
-            return Some(self.found(Cause::CertificateChanged, texts([peer])));
+            // The look knows only the certificate that the run has seen.
+            let subjects = match addresses_of(run) {
+                [] | [_] => texts([peer_of(run)?.ip()]),
+                [..] => vec![shorten(&run.trail.host, TEXT_CHARS_MAX)],
+            };
+            return Some(self.found(Cause::CertificateChanged, subjects));
         }
         if let Some(duration_us) = self.connect_us_of_slow_answer() {
             let found = self.found(Cause::SlowApplication, Vec::new());
@@ -214,9 +224,13 @@ impl Case<'_> {
         (are_alike && all.len() > 1).then(|| everywhere(Cause::AllAddresses))
     }
 
+    /// The path is that to the run's address. The other addresses are silent too.
     fn of_path(&self) -> Option<LookFinding> {
         let (peer, hop) = (peer_of(self.run)?, self.evidence.last_hop()?);
-        let subjects = texts([peer.ip()]);
+        let subjects = match self.evidence.addresses.as_slice() {
+            [] | [_] => texts([peer.ip()]),
+            all => texts(all.iter().copied()),
+        };
         if hop.hosts.contains(&peer.ip()) {
             return (peer.port() != 0).then(|| self.found(Cause::PortFiltered, subjects));
         }
