@@ -42,7 +42,7 @@ pub(crate) async fn ack(api: &mut Api, args: AckArgs, format: Format) -> Outcome
     }
     let mut lines = Vec::new();
     for alert in &names {
-        lines.push(silence::acknowledge(api, alert.clone(), reason.clone(), undo).await?);
+        lines.extend(silence::acknowledge(api, alert.clone(), reason.clone(), undo).await?);
     }
     print_result(format, &json!({"namespace": name.namespace, "alerts": names}), || lines);
     Ok(ExitCode::SUCCESS)
@@ -89,7 +89,7 @@ pub(crate) async fn silence(api: &mut Api, args: SilenceArgs, format: Format) ->
 pub(crate) async fn ack_alert(api: &mut Api, args: AckArgs) -> Outcome {
     let text = &args.name.first;
     match silence::acknowledge(api, text.clone(), args.reason.clone(), args.undo).await {
-        Ok(line) => print_lines(&[line]),
+        Ok(lines) => print_lines(&lines),
         Err(fail) => {
             must_name_another(api, text, fail).await?;
             return ack(api, args, Format::Table).await;

@@ -1,8 +1,9 @@
 //! Sends the requests that create and end silences, and that acknowledge alerts.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 
-use probity_api::{Object, Silence};
+use probity_api::{Alert, List, Object, Silence};
 use probity_proto::units;
 use probity_rpc::v1::{
     AcknowledgeAlertRequest, EndSilenceRequest, SilenceAlertsReply, SilenceAlertsRequest,
@@ -14,6 +15,9 @@ use crate::client::kind::Kind;
 use crate::render::cells::{pairs, remaining};
 use crate::render::output::{Line, print_error, print_out};
 use crate::{Fail, Outcome};
+
+/// An incident can have thousands of alerts, so additional ones are only counted.
+const NAMED_MAX: usize = 20;
 
 /// Silences the incident with this number, or with 0 the alerts that `args` select.
 pub(crate) async fn add_for(
@@ -79,13 +83,13 @@ pub(crate) async fn end(api: &mut Api, ids: Vec<String>) -> Outcome {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns the line to print.
+/// Returns the lines to print. They name the alerts of the same incident that change with `alert`.
 pub(crate) async fn acknowledge(
     api: &mut Api,
     alert: String,
     reason: String,
     undo: bool,
-) -> Result<String, Fail> {
+) -> Result<Vec<String>, Fail> {
     let request = AcknowledgeAlertRequest {
         request_id: request_id(),
         namespace: api.namespace.clone(),
@@ -94,10 +98,48 @@ pub(crate) async fn acknowledge(
         undo,
         incident: 0,
     };
+    let before: List<Alert> = api.get("/api/v1/alerts").await?;
     api.call(async |mut c| c.acknowledge_alert(request.clone()).await).await?;
+    let after: List<Alert> = api.get("/api/v1/alerts").await?;
     let alert = &request.alert;
-    if undo {
-        return Ok(format!("{alert} is no longer acknowledged"));
+    let (first, verb) = if undo {
+        (format!("{alert} is no longer acknowledged"), "no longer acknowledged")
+    } else {
+        (format!("acknowledged {alert}: it fires until its cause is gone"), "acknowledged")
+    };
+    let mut lines = vec![first];
+    for (incident, mut names) in changed_with(&request, &before.items, &after.items) {
+        let more = names.split_off(names.len().min(NAMED_MAX)).len();
+        names.extend((more > 0).then(|| format!("and {more} more")));
+        lines.push(format!("also {verb}, as part of incident {incident}: {}", names.join(", ")));
     }
-    Ok(format!("acknowledged {alert}: it fires until its cause is gone"))
+    Ok(lines)
+}
+
+/// The other alerts whose acknowledgement a request has changed, by their incidents.
+fn changed_with(
+    request: &AcknowledgeAlertRequest,
+    before: &[Object<Alert>],
+    after: &[Object<Alert>],
+) -> BTreeMap<u64, Vec<String>> {
+    let name = |Object { metadata, .. }: &Object<Alert>| {
+        if metadata.namespace == request.namespace {
+            return metadata.name.clone();
+        }
+        format!("{} in {}", metadata.name, metadata.namespace)
+    };
+    let is_as_asked = |alert: &&Object<Alert>| alert.status.acknowledged.is_none() == request.undo;
+    let unchanged = BTreeSet::from_iter(before.iter().filter(is_as_asked).map(name));
+    let mut changed: BTreeMap<u64, Vec<String>> = BTreeMap::new();
+    for alert in after.iter().filter(is_as_asked) {
+        let name = name(alert);
+        let is_named = name.trim_start_matches("probe:") == request.alert || name == request.alert;
+        if let Some(incident) = alert.status.incident
+            && !is_named
+            && !unchanged.contains(&name)
+        {
+            changed.entry(incident).or_default().push(name);
+        }
+    }
+    changed
 }

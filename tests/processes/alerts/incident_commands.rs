@@ -43,7 +43,12 @@ fn outage_is_one_incident_with_one_acknowledgement_and_one_length() {
     let row = listed.lines().find(|row| row.starts_with("probe:db/a/down")).expect("the alert");
     assert!(row.contains("none") && row.contains("silence"), "{listed}");
 
-    assert_eq!(client.run(&["alert", "ack", "web/down"]).code, 0);
+    for (flags, verb) in [(&[][..], ""), (&["--undo"], "no longer "), (&[], "")] {
+        let said = client.run(&[&["alert", "ack", "web/down"], flags].concat());
+        let others = "probe:db/a/down, probe:db/b/down, web/page";
+        let expected = format!("also {verb}acknowledged, as part of incident {number}: {others}");
+        assert_eq!(said.out.lines().nth(1), Some(expected.as_str()), "{said:?}");
+    }
     assert_eq!(client.run(&["incident", "note", number, "the disk is full"]).code, 0);
     let shown = client.run(&["incident", "show", number]).out;
     for part in ["is down", "  acknowledged: by ", "the disk is full", "web/page"] {
