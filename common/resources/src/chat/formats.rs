@@ -49,6 +49,8 @@ pub struct Request {
     pub query: &'static str,
     /// The default budget.
     pub messages_per_minute: u32,
+    /// The body cuts a longer text.
+    pub text_chars_max: usize,
 }
 
 /// The method of a request, and the form of its URL.
@@ -76,13 +78,14 @@ const fn answers(
     Some(Answers { confirmed, refused, final_statuses })
 }
 
-const fn json(messages_per_minute: u32, body: &'static str) -> Request {
+const fn json(messages_per_minute: u32, text_chars_max: usize, body: &'static str) -> Request {
     Request {
         call: Call::Post,
         content_type: "application/json",
         body,
         query: "",
         messages_per_minute,
+        text_chars_max,
     }
 }
 
@@ -179,7 +182,7 @@ pub static FORMATS: [Format; 13] = [
         example: "https://hooks.slack.com/triggers/TEAM/ID/KEY",
         recognised: r"^hooks\.slack(-gov)?\.com/(triggers|workflows)/",
         complete: HAS_PATH,
-        via: Via::Webhook(json(10, SLACK_WORKFLOW)),
+        via: Via::Webhook(json(10, 2_500, SLACK_WORKFLOW)),
         dropped: &[],
         answers: answers(&[Is("ok", "true")], &[Is("ok", "false")], FINAL),
     },
@@ -216,7 +219,7 @@ pub static FORMATS: [Format; 13] = [
         example: "https://discord.com/api/webhooks/ID/TOKEN",
         recognised: r"^([^/]*\.)?discord(app)?\.com/",
         complete: &["/webhooks/[^/]+/[^/?]"],
-        via: Via::Webhook(json(30, DISCORD)),
+        via: Via::Webhook(json(30, 1_500, DISCORD)),
         dropped: &["wait"],
         answers: answers(&[Has("id")], &[], FINAL),
     },
@@ -226,7 +229,7 @@ pub static FORMATS: [Format; 13] = [
         example: "https://chat.googleapis.com/v1/spaces/ID/messages?key=KEY&token=TOKEN",
         recognised: r"^chat\.googleapis\.com/",
         complete: HAS_PATH,
-        via: Via::Webhook(json(60, GOOGLE_CHAT)),
+        via: Via::Webhook(json(60, 3_000, GOOGLE_CHAT)),
         dropped: &[],
         answers: answers(&[Has("name")], &[Has("error")], FINAL),
     },
@@ -236,7 +239,7 @@ pub static FORMATS: [Format; 13] = [
         example: "https://api.telegram.org/botTOKEN/sendMessage?chat_id=ID",
         recognised: r"^(([^/]*\.)?telegram\.org|t\.me)/|/bot[0-9]+:[^/]+/sendMessage",
         complete: &[r"/bot[^/]+/(?i:sendMessage)\?", "[?&]chat_id=[^&]"],
-        via: Via::Webhook(json(20, TELEGRAM)),
+        via: Via::Webhook(json(20, 2_200, TELEGRAM)),
         dropped: &["entities"],
         answers: answers(&[Is("ok", "true")], &[Is("ok", "false")], FINAL),
     },
@@ -249,7 +252,7 @@ pub static FORMATS: [Format; 13] = [
         via: Via::Webhook(Request {
             content_type: "text/plain",
             query: NTFY_QUERY,
-            ..json(12, NTFY)
+            ..json(12, 800, NTFY)
         }),
         dropped: &["message", "m", "title", "t"],
         answers: answers(&[Has("id")], &[Has("error")], FINAL),
@@ -260,7 +263,7 @@ pub static FORMATS: [Format; 13] = [
         example: "https://api.pushover.net/1/messages.json?token=TOKEN&user=KEY",
         recognised: r"^([^/]*\.)?pushover\.net/",
         complete: &[r"/messages\.json\?", "[?&]token=[^&]", "[?&]user=[^&]"],
-        via: Via::Webhook(Request { content_type: FORM, ..json(12, PUSHOVER) }),
+        via: Via::Webhook(Request { content_type: FORM, ..json(12, 700, PUSHOVER) }),
         dropped: &[],
         // 429 means that the quota of the month is used up.
         answers: answers(
@@ -275,7 +278,7 @@ pub static FORMATS: [Format; 13] = [
         example: "https://HOST/message?token=TOKEN",
         recognised: r"^gotify\.|/message\?token=",
         complete: &[r"/message\?", "[?&]token=[^&]"],
-        via: Via::Webhook(json(30, GOTIFY)),
+        via: Via::Webhook(json(30, 4_000, GOTIFY)),
         dropped: &[],
         answers: answers(&[Has("id")], &[Has("error")], FINAL),
     },
@@ -285,7 +288,7 @@ pub static FORMATS: [Format; 13] = [
         example: "https://HOST/hooks/KEY",
         recognised: r"^([^/]*\.)?mattermost\.|/hooks/[a-z0-9]{26}\?",
         complete: &["/hooks/[^/?]"],
-        via: Via::Webhook(json(60, MATTERMOST)),
+        via: Via::Webhook(json(60, 4_000, MATTERMOST)),
         dropped: &[],
         answers: answers(&[Body("ok")], &[], FINAL),
     },
@@ -295,7 +298,7 @@ pub static FORMATS: [Format; 13] = [
         example: "https://HOST/_matrix/client/v3/rooms/ID/send/m.room.message?access_token=TOKEN",
         recognised: r"^matrix\.to/|/_matrix/client/",
         complete: &[r"/rooms/(!|%21)[^/]+/send/m\.room\.message/?\?", "[?&]access_token=[^&]"],
-        via: Via::Webhook(Request { call: Call::PutWithId, ..json(12, MATRIX) }),
+        via: Via::Webhook(Request { call: Call::PutWithId, ..json(12, 4_000, MATRIX) }),
         dropped: &[],
         answers: answers(&[Has("event_id")], &[Has("errcode")], FINAL),
     },

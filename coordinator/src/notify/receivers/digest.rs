@@ -2,7 +2,8 @@
 //!
 //! The alerts come in parts, one for each probe or SLO. The message describes the first parts in a
 //! line each, and names the others. A digest takes only as many parts as it can name. If all alerts
-//! belong to one part or one incident, the message keeps all details of the first.
+//! belong to one part or one incident, the message keeps all details of the first, and adds the
+//! errors of the others.
 
 use std::collections::BTreeSet;
 
@@ -13,12 +14,15 @@ use probity_proto::text::{printable, shorten};
 use probity_proto::v1::{Ending, EpisodeRecord, OutboxRecord};
 
 use super::delivery::{Delivery, Event, hash};
+use super::other_errors::{self, error_of};
 use super::texts::{Texts, join_lines, late_note, reminder_prefix, route_notes};
 use super::titles::{self, Subject};
 
 /// How many parts get a line of their own. These limits keep a digest within 4,000 characters.
 const LINES_MAX: usize = 12;
 const LINE_CHARS_MAX: usize = 170;
+/// For a receiver with little room, the lines are shortened to no less than this.
+const LINE_CHARS_MIN: usize = 50;
 /// Limit for a list of names.
 const NAMES_CHARS_MAX: usize = 1_400;
 
@@ -74,11 +78,12 @@ impl Notification {
         })
     }
 
-    pub(super) fn texts(&self, now_us: i64) -> Texts {
+    /// `chars_max` is the receiver's limit for the text.
+    pub(super) fn texts(&self, chars_max: usize, now_us: i64) -> Texts {
         let (lead, count) = (self.lead(), self.alerts().count());
         let mut texts = Texts::of(lead, now_us);
         if count > 1 {
-            self.describe_all(&mut texts, count, now_us);
+            self.describe_all(&mut texts, chars_max, now_us);
         }
         if let Some(names) = self.parts().find_map(|part| part.lead.words.still_failing.as_ref())
             && lead.template.title.is_empty()
@@ -104,14 +109,14 @@ impl Notification {
         (is_one && !labels.is_empty()).then_some(labels)
     }
 
-    fn describe_all(&self, texts: &mut Texts, count: usize, now_us: i64) {
-        let lead = self.lead();
+    fn describe_all(&self, texts: &mut Texts, chars_max: usize, now_us: i64) {
+        let (lead, count) = (self.lead(), self.alerts().count());
         let incident = lead.episode.incident;
         let is_one_incident = incident != 0 && self.alerts().all(|(_, e)| e.incident == incident);
         if self.more.is_empty() || is_one_incident {
-            self.name_all(texts);
+            self.name_all(texts, chars_max);
         } else {
-            self.describe_parts(texts, count, now_us);
+            self.describe_parts(texts, chars_max, now_us);
         }
         // A mail program drops a mail with a known id, so other alerts need another id.
         let mut ids = Vec::from_iter(self.alerts().map(|(row, episode)| {
@@ -127,7 +132,7 @@ impl Notification {
     }
 
     /// Names the other subjects of one incident in the texts of its first alert.
-    fn name_all(&self, texts: &mut Texts) {
+    fn name_all(&self, texts: &mut Texts, chars_max: usize) {
         let mut subjects = Vec::new();
         for Part { lead, others, .. } in self.parts() {
             subjects.push(Subject::of_lead(lead));
@@ -139,11 +144,6 @@ impl Notification {
             return;
         }
         titles::name_all(texts, self.lead(), &subjects);
-        let others: Vec<String> = subjects[1..].iter().map(Subject::with_zones).collect();
-        let names: Vec<&str> = others.iter().map(String::as_str).collect();
-        if names.len() > 1 {
-            texts.text = join_lines(&[texts.text.clone(), format!("Also: {}", list(&names))]);
-        }
         if self.lead().words.finding.is_some() {
             let part = words::shared_part(&self.lead().episode);
             let is_shared = self.alerts().all(|(_, episode)| words::shared_part(episode) == part);
@@ -153,13 +153,32 @@ impl Notification {
             };
             texts.text = join_lines(&[texts.text.clone(), reach]);
         }
+        let is_resolve = self.lead().event() == Event::Resolved;
+        let others = Vec::from_iter(subjects[1..].iter().map(|subject| {
+            (subject.with_zones(), if is_resolve { String::new() } else { subject.error.clone() })
+        }));
+        // The title names the second subject.
+        if others.len() > 1 || !others[0].1.is_empty() {
+            texts.text = other_errors::append(&texts.text, &others, chars_max);
+        }
     }
 
-    fn describe_parts(&self, texts: &mut Texts, count: usize, now_us: i64) {
+    fn describe_parts(&self, texts: &mut Texts, chars_max: usize, now_us: i64) {
+        let count = self.alerts().count();
         let names: Vec<&str> = self.parts().map(|part| part.name.as_str()).collect();
+        let share = chars_max / (names.len().min(LINES_MAX) + 1);
+        let line_chars = share.clamp(LINE_CHARS_MIN, LINE_CHARS_MAX);
         let line = |part: &Part| {
-            let (title, more) = (Texts::of(&part.lead, now_us).title, and_more(part.others.len()));
-            format!("\u{2022} {}{more}", shorten(&title, LINE_CHARS_MAX - more.len()))
+            let mut title = Texts::of(&part.lead, now_us).title;
+            let observed = part.lead.words.observed.as_ref();
+            // The title has the HTTP status already, but only the reason of other errors.
+            let run = observed.and_then(|observed| observed.run.as_ref());
+            let error = error_of(observed);
+            if run.is_some_and(|run| run.http_status == 0) && !title.contains(&error) {
+                title += &format!(": {error}");
+            }
+            let more = and_more(part.others.len());
+            format!("\u{2022} {}{more}", shorten(&title, line_chars.saturating_sub(more.len())))
         };
         let mut lines: Vec<String> = self.parts().take(LINES_MAX).map(line).collect();
         if names.len() > LINES_MAX {

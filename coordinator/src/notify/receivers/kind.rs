@@ -28,6 +28,12 @@ pub(crate) trait Kind: Sync {
     /// `texts` describes all of them, and `delivery` is the first.
     fn message(&self, delivery: &Delivery, texts: &Texts, now_us: i64) -> Result<Message, String>;
 
+    /// How long the text of a message can be, so that the receiver shows all of it. The default
+    /// leaves room for the title and the links in a message of Slack.
+    fn text_chars_max(&self) -> usize {
+        3_200
+    }
+
     /// Whether the receiver will never accept the message that failed. After other errors, a
     /// service can recover, or a person can correct a key or a URL.
     fn is_final(&self, failure: &Failure) -> bool;

@@ -9,6 +9,7 @@ mod email;
 mod inbound;
 mod kind;
 mod opsgenie;
+mod other_errors;
 mod pagerduty;
 mod slack;
 mod teams;
@@ -41,7 +42,8 @@ pub(crate) fn kind(receiver: &Receiver) -> &dyn Kind {
 /// Writes a notification in the form that its receiver expects.
 pub(super) fn message(notification: &Notification, now_us: i64) -> Result<Message, String> {
     let lead = notification.lead();
-    kind(&lead.receiver).message(lead, &notification.texts(now_us), now_us)
+    let kind = kind(&lead.receiver);
+    kind.message(lead, &notification.texts(kind.text_chars_max(), now_us), now_us)
 }
 
 #[cfg(test)]

@@ -428,13 +428,31 @@ fn title_counts_the_sites_that_fail_alike_and_names_the_zones_of_others() {
             ["a", "b", "c", "d"].iter().zip(zones).map(|(name, zone)| site_down(name, zone));
         let message = Notification { first: parts.next().expect("a part"), more: parts.collect() };
 
-        assert_eq!(message.texts(0).heading, format!("FIRING: {heading}"));
+        assert_eq!(message.texts(usize::MAX, 0).heading, format!("FIRING: {heading}"));
+    }
+}
+
+#[test]
+fn each_chat_shows_the_error_of_each_probe_of_an_incident() {
+    for format in probity_resources::chat::FORMATS.iter().filter(|f| f.request().is_some()) {
+        let webhook = WebhookReceiver { format: format.name.to_owned(), ..Default::default() };
+        let [mut first, mut backup] = ["shop", "backup"].map(|name| site_down(name, ""));
+        first.lead.receiver = Receiver::Webhook(webhook);
+        first.lead.words.annotations.insert("description".to_owned(), "fact ".repeat(1_000));
+        let run = backup.lead.words.observed.as_mut().and_then(|observed| observed.run.as_mut());
+        run.expect("a run").message = "the disk is FULL".to_owned();
+        let more = vec![site_down("blog", ""), backup];
+
+        let message = json_of_all(&Notification { first, more }).to_string();
+
+        assert!(message.contains("FULL"), "{}: {message}", format.name);
     }
 }
 
 #[test]
 fn text_has_the_words_of_the_owner_and_does_not_repeat_the_status() {
-    let text = Notification { first: site_down("a", ""), more: Vec::new() }.texts(0).text;
+    let text =
+        Notification { first: site_down("a", ""), more: Vec::new() }.texts(usize::MAX, 0).text;
 
     assert!(text.starts_with("About: Nobody can pay\n"), "{text}");
     assert!(text.ends_with("\nSteps: Call Ann"), "{text}");
@@ -447,7 +465,7 @@ fn bad_news_leads_a_resolve() {
     first.lead.words.heading = "RESOLVED: db".to_owned();
     first.lead.words.still_failing = Some("web".to_owned());
 
-    let heading = Notification { first, more: Vec::new() }.texts(0).heading;
+    let heading = Notification { first, more: Vec::new() }.texts(usize::MAX, 0).heading;
 
     assert_eq!(heading, "STILL FAILING: web; RESOLVED: db");
 }

@@ -5,6 +5,7 @@ use probity_proto::text::{printable, shorten};
 use probity_proto::v1::EpisodeRecord;
 
 use super::delivery::Delivery;
+use super::other_errors::error_of;
 use super::texts::{Texts, join_lines};
 
 const NAME_CHARS_MAX: usize = 60;
@@ -15,6 +16,8 @@ pub(super) struct Subject {
     pub(super) name: String,
     /// What its own title says after the name, such as ` is down from eu`. Can be empty.
     predicate: String,
+    /// Empty if no run has failed.
+    pub(super) error: String,
     is_site: bool,
     is_consequence: bool,
 }
@@ -26,6 +29,7 @@ impl Subject {
         Subject {
             name: printable(&words::subject(episode)).into_owned(),
             predicate: words::predicate(episode).unwrap_or_default(),
+            error: error_of(observed),
             is_site: matches!(scheme, Some(("http" | "https", _))),
             is_consequence: episode.is_consequence,
         }
@@ -35,7 +39,8 @@ impl Subject {
     pub(super) fn of_lead(lead: &Delivery) -> Subject {
         let subject = Subject::of(&lead.episode);
         let predicate = lead.words.headline.strip_prefix(&subject.name).unwrap_or_default();
-        Subject { predicate: printable(predicate).into_owned(), ..subject }
+        let error = error_of(lead.words.observed.as_ref());
+        Subject { predicate: printable(predicate).into_owned(), error, ..subject }
     }
 
     /// The zones that see the problem, if others do not: ` from eu`.

@@ -63,6 +63,10 @@ impl Kind for WebhookReceiver {
             || self.answers().is_some_and(|answers| answers.is_final(failure.status))
     }
 
+    fn text_chars_max(&self) -> usize {
+        chat(self).and_then(Format::request).map_or(usize::MAX, |request| request.text_chars_max)
+    }
+
     fn answers(&self) -> Option<&'static Answers> {
         chat(self)?.answers.as_ref()
     }
