@@ -1,6 +1,6 @@
 //! Reads the statements of the read API and of `status.json`, by the names of their fields.
 
-use probity_proto::times::SECOND_US;
+use probity_proto::times::{DAY_US, SECOND_US};
 use serde_json::Value;
 
 use crate::claims::{Between, Claim, Extent, Outage, Statement, Status, Subject};
@@ -98,7 +98,9 @@ impl Reader<'_> {
         for claim in [said.map(Claim::Is), since, failing, working] {
             self.add(subject, ("health", health), claim);
         }
-        self.read_outage(subject, &status["outage"]);
+        // This one begins when enough zones fail.
+        let began = time(&status["outage"]["startedAt"]).map(Claim::FailingSince);
+        self.add(subject, ("outage", &status["outage"]), began);
         self.read_outage(subject, &health["outage"]);
     }
 
@@ -113,8 +115,12 @@ impl Reader<'_> {
         let Some(start) = time(&fields["startedAt"]) else { return };
         let has_pauses = fields["relapses"] != 0;
         // The field leaves the pauses out.
-        let length = length(&fields["seconds"]).filter(|_| !has_pauses);
-        let end = time(&fields["endedAt"]);
+        let mut length = length(&fields["seconds"]).filter(|_| !has_pauses);
+        let mut end = time(&fields["endedAt"]);
+        if fields["endUnseen"] == true {
+            end = None;
+            length = length.map(|least| Between(least.0, DAY_US));
+        }
         let outage = Outage { start: Some(start), end, length, has_pauses, listed: None };
         self.add(subject, ("outage", fields), Some(Claim::Outage(outage)));
         let count = |field: &str| fields[field].as_u64().map(|count| count as usize);

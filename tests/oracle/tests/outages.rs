@@ -93,7 +93,7 @@ impl<'a> Outages<'a> {
         let pairs = starts.iter().flat_map(|start| ends.iter().map(|end| (*start, *end)));
         let mut fitting = Vec::from_iter(pairs.filter(|(start, end)| {
             let length = Between(end.0 - start, end.1 - start);
-            *start <= end.0
+            *start <= end.1
                 && outage.length.is_none_or(|own| own.is_near(length, 2 * self.slack_us))
         }));
         if fitting.is_empty() {

@@ -77,7 +77,10 @@ impl View<'_> {
 
     /// Also true between scattered errors, and for some runs after the last one.
     fn may_fail(&self, lane: &Lane<'_>) -> bool {
-        let has_failed = lane.latest(self.truth.now_us, 4).iter().any(|run| run.is_bad);
+        let now_us = self.truth.now_us;
+        // Extra runs make four runs a short time, and a restart makes them a long one.
+        let recent = lane.between(now_us - 5 * lane.interval_us, now_us);
+        let has_failed = recent.chain(lane.latest(now_us, 4)).any(|run| run.is_bad);
         !lane.is_removed && (has_failed || self.truth.is_at_risk(lane))
     }
 
