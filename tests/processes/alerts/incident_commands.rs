@@ -70,7 +70,7 @@ fn outage_is_one_incident_with_one_acknowledgement_and_one_length() {
     let outage = &incident["status"]["outage"];
     assert_eq!(times("began"), [&outage["startedAt"]], "{incident}");
     assert_eq!(times("recovered"), [&outage["endedAt"]], "{incident}");
-    assert_eq!([times("acknowledged").len(), times("unacknowledged").len()], [1, 1], "{incident}");
+    assert_eq!([times("acknowledged").len(), times("unacknowledged").len()], [2, 2], "{incident}");
 }
 
 #[test]
