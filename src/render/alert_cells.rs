@@ -5,14 +5,14 @@ use probity_api::{Alert, AlertState, Delivery, Hold, Outage, Undelivered};
 
 use crate::render::cells::{ago, cell, date_time, duration, joined, optional, remaining};
 
-/// The length of an outage: `2m35s`, `at least 2m35s`, or `3m in 2 outages`.
+/// The length of an outage: `2m35s`, `at least 2m35s`, or `6m, on and off`.
 pub(crate) fn outage_length(outage: &Outage) -> String {
-    let least = if outage.end_unseen { "at least " } else { "" };
-    let length = duration(outage.seconds.floor().max(1.0));
-    match outage.relapses {
-        0 => format!("{least}{length}"),
-        relapses => format!("{least}{length} in {} outages", relapses + 1),
-    }
+    outage.describe_length(&outage_span(outage))
+}
+
+/// The time from the start of an outage to its end, or to its latest bad run.
+pub(crate) fn outage_span(outage: &Outage) -> String {
+    duration(outage.ended_at.duration_since(outage.started_at).as_secs_f64().floor().max(1.0))
 }
 
 /// The time of the next attempt to send a notification.
@@ -30,8 +30,15 @@ pub(crate) fn deliveries(alert: &Alert) -> String {
         return "none".to_owned();
     }
     let answer = |delivery: &Delivery| match (delivery.suppressed, delivery.delivered) {
+        (true, _) if delivery.resolved && delivery.delivered_at.is_some() => {
+            cell(delivery.last_status)
+        }
+        (true, _) if delivery.resolved => match &delivery.unsent_because {
+            Some(why) => format!("not sent: {why}"),
+            None => "not sent".to_owned(),
+        },
         (true, _) if delivery.grouped_by.is_some() && alert.held_by.is_empty() => {
-            "waits for its group".to_owned()
+            delivery.unsent_because.as_deref().unwrap_or("waits for its group").to_owned()
         }
         (false, true) if delivery.covered => "knows of the incident".to_owned(),
         (true, _) => "held back".to_owned(),

@@ -180,6 +180,7 @@ const PROBES: Layout<Probe> = Layout {
         ("BAD", |p| cell(p.status.runs.bad)),
         ("MISSED", |p| cell(p.status.runs.missed.values().sum::<u64>())),
         ("LAST", |p| last_run(&p.status)),
+        ("STATUS", |p| cell(p.status.health().state.label())),
     ],
     wide: &[
         ("SINCE", |p| age(p.status.since)),
@@ -418,14 +419,14 @@ mod tests {
             ..Probe::default()
         })];
         let table = [
-            "PROBE  KIND  TARGET  VERDICT  GOOD  BAD  MISSED  LAST",
-            "web    http  h       up       3     0    1       2.0 ms",
+            "PROBE  KIND  TARGET  VERDICT  GOOD  BAD  MISSED  LAST    STATUS",
+            "web    http  h       up       3     0    1       2.0 ms  Up",
         ];
         assert_eq!(PROBES.lines(&probes, Extras::default()), table.map(Line::from));
         let wide = [
-            "NAMESPACE  PROBE  KIND  TARGET  VERDICT  GOOD  BAD  MISSED  LAST    SINCE  MISSED \
-             BECAUSE  PROBERS  LABELS",
-            "shop       web    http  h       up       3     0    1       2.0 ms  -      \
+            "NAMESPACE  PROBE  KIND  TARGET  VERDICT  GOOD  BAD  MISSED  LAST    STATUS  SINCE  \
+             MISSED BECAUSE  PROBERS  LABELS",
+            "shop       web    http  h       up       3     0    1       2.0 ms  Up      -      \
              prober_off=1    3        team=a",
         ];
         let extras = Extras { namespace: true, wide: true };

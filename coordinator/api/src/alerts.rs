@@ -4,17 +4,19 @@ use probity_api::{self as wire, Object};
 use probity_core::admission::Change;
 use probity_core::alerting::failure::HasFailure;
 use probity_core::alerting::holds::{self, Hold};
+use probity_core::alerting::outage::{self, Status};
 use probity_core::alerting::reach::{self, Answers, ReceiverReach, RuleReach};
 use probity_core::alerting::routes::BY_OUTAGE;
-use probity_core::alerting::{AlertSource, hours, incidents, shown_state, words};
+use probity_core::alerting::stage::Stage;
+use probity_core::alerting::{AlertSource, hours, incidents, open, shown_state, words};
 use probity_core::slo;
 use probity_core::{State, pair_prefix};
 use probity_proto::ResourceKind;
 use probity_proto::v1::*;
 
 use crate::convert::{alert_state, milli, text, time, timestamp};
-use crate::evidence;
 use crate::item::named;
+use crate::{evidence, triggers, waiting};
 
 pub(crate) fn alert(state: &State, a: &AlertRecord) -> Object<wire::Alert> {
     let episode = state.episodes.get(&a.episode);
@@ -30,6 +32,7 @@ pub(crate) fn alert(state: &State, a: &AlertRecord) -> Object<wire::Alert> {
         long_burn: milli(a.long_burn_milli),
         short_burn: milli(a.short_burn_milli),
         labels: episode.map(|e| e.labels.clone()),
+        trigger: episode.and_then(triggers::of),
         outage: outage.map(evidence::outage),
         explanation: words.as_ref().map(evidence::explanation),
         annotations: words.map(|words| words.annotations),
@@ -60,6 +63,7 @@ pub(crate) fn episode(state: &State, e: &EpisodeRecord) -> Object<wire::Episode>
         budget_recovering: e.is_budget_recovering(),
         resolved_at: time(e.resolved_at_us),
         labels: e.labels.clone(),
+        trigger: triggers::of(e),
         outage: words.outage.map(evidence::outage),
         explanation: Some(evidence::explanation(&words)),
         annotations: words.annotations,
@@ -82,7 +86,22 @@ pub(crate) fn acknowledgement(a: &Acknowledgement) -> wire::Acknowledged {
     }
 }
 
+/// The earliest time at which the page of an episode closes, unless its runs still fail.
+pub(crate) fn closes_at(state: &State, episode: &EpisodeRecord) -> Option<jiff::Timestamp> {
+    let at_us = open::closes_at_us(state, episode)?;
+    let is_good = outage::of(state, episode)
+        .is_some_and(|outage| matches!(outage.status, Status::Recovered { .. } | Status::Ended));
+    if is_good { time(at_us) } else { None }
+}
+
 fn deliveries(state: &State, episode: &str) -> Vec<wire::Delivery> {
+    let record = state.episodes.get(episode);
+    let closes_at = record.and_then(|record| closes_at(state, record));
+    // A receiver without a route of its own, such as Alertmanager, follows the alert instead.
+    let awaits_end = |row: &OutboxRecord| {
+        let stage = Stage::of(row);
+        !row.route.is_empty() && (stage.is_live() || stage == Stage::ResolveWaits)
+    };
     let delivery = |row: &OutboxRecord| wire::Delivery {
         receiver: row.receiver.clone(),
         resolved: row.resolved,
@@ -93,11 +112,14 @@ fn deliveries(state: &State, episode: &str) -> Vec<wire::Delivery> {
         last_status: row.last_status,
         last_error: text(&row.last_error),
         suppressed: row.suppressed,
+        unsent_because: record.and_then(|record| waiting::why_unsent(state, record, row)),
+        resolves_at: if awaits_end(row) { closes_at } else { None },
         grouped_by: text(&row.route).filter(|route| route != BY_OUTAGE),
         covered: row.covered,
     };
-    let waiting = state.episodes.get(episode).into_iter().flat_map(|e| hours::waiting(state, e));
-    let waiting = waiting.map(|(receiver, _)| wire::Delivery {
+    let waiting = record.into_iter().flat_map(|e| hours::waiting(state, e));
+    let waiting = waiting.map(|(receiver, wait)| wire::Delivery {
+        unsent_because: Some(format!("waits for the hours of route {}", wait.route)),
         receiver: receiver.clone(),
         suppressed: true,
         ..wire::Delivery::default()

@@ -13,9 +13,9 @@ use probity_core::account::AccountView;
 use probity_pages::{ProbeTable, Search};
 use probity_proto::v1::Verdict;
 
+use crate::health::Ranked;
 use crate::history::{HistoryOf, Period};
 use crate::probe_list::RowQuery;
-use crate::probe_rank::Ranked;
 use crate::slos::compliance::Asked;
 use crate::uptime_report::{self, UptimeQuery};
 use crate::zones::table::{self, TableQuery};

@@ -13,6 +13,7 @@ use probity_proto::v1::*;
 use probity_rpc::v1::TrialRun;
 
 use crate::convert::{runs, seconds_u, text, time, timestamp, verdict};
+use crate::health::ProbeHealth;
 use crate::zones::names;
 use crate::{evidence, maintenance};
 
@@ -24,6 +25,7 @@ pub(crate) struct ProbeSum {
     /// Kind and target of the first check.
     first: Option<(String, String)>,
     checks: usize,
+    health: ProbeHealth,
     /// The probers that run any of the checks.
     probers: BTreeSet<String>,
     /// The worst verdict among the checks, and the time when that verdict began.
@@ -67,6 +69,7 @@ impl ProbeSum {
             of_probe: spec.kind.as_ref().map_or(("unknown".to_owned(), String::new()), described),
             first: None,
             checks: 0,
+            health: ProbeHealth::begin(state, r),
             probers: BTreeSet::new(),
             worst: None,
             story: Story::default(),
@@ -83,7 +86,8 @@ impl ProbeSum {
         &mut self.account
     }
 
-    pub(crate) fn add(&mut self, state: &State, c: &CheckRecord, t: i64) {
+    pub(crate) fn add(&mut self, state: &State, c: &CheckRecord, health: &wire::Health, t: i64) {
+        self.health.add(c, health);
         if self.checks == 0 {
             self.first = c
                 .spec
@@ -140,6 +144,7 @@ impl ProbeSum {
         wire::Probe {
             kind,
             target,
+            health: Some(self.health.finish()),
             verdict: verdict(self.worst.map_or(Verdict::Unknown, |(worst, _)| worst)),
             since: self.worst.and_then(|(_, since)| time(since)),
             outage: self.story.outage().map(evidence::outage),
@@ -200,7 +205,12 @@ fn discovered(state: &State, r: &Resource) -> wire::Discovery {
     }
 }
 
-pub(crate) fn check(state: &State, c: &CheckRecord, evaluation: wire::Evaluation) -> wire::Check {
+pub(crate) fn check(
+    state: &State,
+    c: &CheckRecord,
+    health: wire::Health,
+    evaluation: wire::Evaluation,
+) -> wire::Check {
     let mut probers: Vec<&str> = assign::of_check(state, &c.check)
         .filter(|a| a.until_us == 0)
         .map(|a| a.prober.as_str())
@@ -241,6 +251,7 @@ pub(crate) fn check(state: &State, c: &CheckRecord, evaluation: wire::Evaluation
     wire::Check {
         check: c.check.clone(),
         target,
+        health: Some(health),
         verdict: verdict(c.verdict()),
         since: time(c.verdict_since_us),
         outage: outage_of(state, c).map(evidence::outage),
@@ -352,7 +363,7 @@ mod tests {
             for verdict_since_us in [20, 30, 10, 25] {
                 let check =
                     CheckRecord { verdict: verdict as i32, verdict_since_us, ..Default::default() };
-                sum.add(&state, &check, 40);
+                sum.add(&state, &check, &wire::Health::default(), 40);
             }
             assert_eq!(sum.status().since, time(expected_us), "{verdict:?}");
         }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use probity_api::{self as wire, Object};
 use probity_core::State;
+use probity_core::alerting::failure::HasFailure;
 use probity_core::alerting::incidents::{self, Incident};
 use probity_core::alerting::outage::{self, Status};
 use probity_core::alerting::{news, words};
@@ -82,6 +83,7 @@ fn object(state: &State, incident: &Incident<'_>, alerts_max: usize) -> Object<w
         outage: outage.map(evidence::outage),
         opened_at: timestamp(incident.opened_at_us()),
         resolved_at: resolved_at_us.map(timestamp),
+        closes_at: closes_at(state, incident),
         acknowledged: incident.acknowledgement().map(alerts::acknowledgement),
         held_by: alerts::incident_held_by(state, incident),
         alert_count: incident.episodes().len(),
@@ -89,6 +91,13 @@ fn object(state: &State, incident: &Incident<'_>, alerts_max: usize) -> Object<w
         alerts: shown.into_iter().map(|episode| alerts::episode(state, episode)).collect(),
         timeline: Vec::new(),
     })
+}
+
+/// An incident closes with the last of its alerts.
+fn closes_at(state: &State, incident: &Incident<'_>) -> Option<jiff::Timestamp> {
+    let open = incident.current().filter(|episode| !episode.is_over());
+    let ends: Vec<_> = open.map(|e| alerts::closes_at(state, e)).collect::<Option<_>>()?;
+    ends.into_iter().max()
 }
 
 /// The headline stands beside the length of the whole incident, so it mentions the other probes.

@@ -16,6 +16,7 @@ use probity_proto::{ResourceKind, key};
 use crate::as_of::as_of;
 use crate::checks::{self, ProbeSum};
 use crate::error::{ViewError, bad_request, not_found};
+use crate::health::{self, Assessor};
 use crate::incremental::{IncrementalRead, StateReader, TimeSlice, run};
 use crate::item::{Item, named};
 use crate::page::{Content, Page, length};
@@ -170,6 +171,7 @@ struct Probes {
 struct Current {
     copied: items::CopiedResource,
     probe: ProbeSum,
+    assessor: Assessor,
     /// The last check that was read.
     after: String,
     checks: Vec<wire::Check>,
@@ -220,6 +222,7 @@ impl Probes {
         self.after = resource.key();
         Current {
             probe: ProbeSum::begin(state, resource, spec),
+            assessor: Assessor::default(),
             copied: items::without_spec(live, resource),
             goes_on: after.is_some(),
             after: after.unwrap_or_default(),
@@ -301,12 +304,13 @@ impl Current {
                     return true;
                 }
             }
+            let health = health::describe(&mut self.assessor, state, check);
             if !self.goes_on {
-                self.probe.add(state, check, now_us);
+                self.probe.add(state, check, &health, now_us);
             }
             if query.checks && self.cut.is_none() {
                 let evaluate = if query.runs { evaluation::with_runs } else { evaluation::summary };
-                self.checks.push(checks::check(state, check, evaluate(state, check)));
+                self.checks.push(checks::check(state, check, health, evaluate(state, check)));
             }
             self.after = check.check.clone();
             if !turn.has_time() {

@@ -4,17 +4,17 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use probity_api::HealthState;
 use probity_coordinator_node::{Live, ProposeError};
 use probity_core::{State, checks, pair_prefix};
-use probity_pages::{Group, Grouping, ProbeState, Search};
+use probity_pages::{Group, Grouping, Search};
 use probity_proto::v1::*;
 use probity_proto::{ResourceKind, zone};
 
+use crate::health::{self, Assessor, Ranked, doubted_checks};
 use crate::incremental::{StateReader, fold_kind};
 use crate::owner_texts::display_name;
-use crate::probe_rank::{Ranked, rank_probe};
 use crate::scope::Scope;
-use crate::totals::doubted_checks;
 use crate::zones::names;
 
 /// Maximum number of troubled probes that are listed by name.
@@ -32,10 +32,11 @@ const GROUPS_MAX: usize = 200;
 pub struct Wall {
     /// The number of probes.
     pub total: usize,
-    /// How many of them are down.
+    /// How many of them have a target that is down, even in a maintenance window.
     pub down: usize,
-    /// The first `TROUBLED_MAX` probes that are not up, or that some probers cannot reach. Probes
-    /// that are down come first, with the newest outage at the top.
+    /// How many of them have each status.
+    pub states: BTreeMap<HealthState, usize>,
+    /// The first `TROUBLED_MAX` probes that are not up, in the order of the table.
     pub troubled: Vec<Troubled>,
     /// The number of troubled probes that are not listed.
     pub troubled_more: usize,
@@ -45,11 +46,10 @@ pub struct Wall {
     pub ranked: Vec<Ranked>,
 }
 
-/// A probe that is not up, or that some probers cannot reach. The order of the fields defines the
-/// sort order.
+/// A probe that is not up. The order of the fields defines the sort order.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Troubled {
-    is_down: Reverse<bool>,
+    state: HealthState,
     since_us: Reverse<i64>,
     /// The namespace of the probe.
     pub namespace: String,
@@ -65,8 +65,7 @@ struct Reading {
     scope: Scope,
     words: Vec<String>,
     by: Grouping,
-    /// The checks whose health is in doubt: at least one prober votes "down".
-    doubted: BTreeSet<String>,
+    assessor: Assessor,
     wall: Wall,
 }
 
@@ -81,8 +80,9 @@ pub(crate) async fn wall(
     search: &Search,
 ) -> Result<Wall, ProposeError> {
     let words = search.words.split_whitespace().map(str::to_lowercase).collect();
-    let (by, doubted) = (search.by, doubted_checks(node).await?);
-    let reading = Reading { scope: scope.clone(), words, by, doubted, wall: Wall::default() };
+    let assessor = Assessor::with(doubted_checks(node).await?);
+    let wall = Wall::default();
+    let reading = Reading { scope: scope.clone(), words, by: search.by, assessor, wall };
     let Reading { mut wall, .. } =
         fold_kind(node, ResourceKind::Probe, reading, Reading::see).await?;
     wall.troubled.sort();
@@ -115,11 +115,11 @@ impl Reading {
             return;
         }
         self.wall.total += 1;
-        let ranked = rank_probe(state, probe, &self.doubted);
+        let ranked = health::rank(&mut self.assessor, state, probe);
+        *self.wall.states.entry(ranked.state.clone()).or_default() += 1;
         let down_since = ranked.down_since_us;
-        // The banner reads no votes of a larger probe, so only the table shows its broken paths.
-        let is_cut_off = ranked.state == ProbeState::Degraded && ranked.targets <= VOTED_MAX;
-        let is_fine = ranked.targets_up > 0 && down_since.is_none() && !is_cut_off;
+        let is_fine = ranked.state == HealthState::Up;
+        let is_down = ranked.state == HealthState::Down;
         let groups = self.groups_of(state, probe);
         for name in &groups {
             let all = &mut self.wall.groups;
@@ -129,8 +129,8 @@ impl Reading {
                 None => all.entry(new_name.to_owned()).or_default(),
             };
             group.count += usize::from(is_fine);
-            group.down += usize::from(down_since.is_some());
-            group.doubtful += usize::from(!is_fine && down_since.is_none());
+            group.down += usize::from(is_down);
+            group.doubtful += usize::from(!is_fine && !is_down);
             if is_fine && group.first.len() < NAMES_MAX {
                 group.first.push((probe.namespace.clone(), probe.name.clone()));
             }
@@ -138,7 +138,7 @@ impl Reading {
         if !is_fine {
             self.wall.down += usize::from(down_since.is_some());
             self.wall.troubled.push(Troubled {
-                is_down: Reverse(down_since.is_some()),
+                state: ranked.state.clone(),
                 since_us: Reverse(down_since.unwrap_or_default()),
                 namespace: probe.namespace.clone(),
                 name: probe.name.clone(),

@@ -2,34 +2,32 @@
 //! For the list of probers, it reads the time of each prober's newest run.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use jiff::Timestamp;
-use probity_api::{MaintenanceProbing, Metadata};
+use probity_api::{HealthState, Metadata};
 use probity_coordinator_node::{Live, Node, ProposeError};
 use probity_core::admission::Change;
 use probity_core::alerting::reach::{self, Answers};
 use probity_core::{State, alerting, resource_key, slo};
-use probity_pages::{PROBES_PER_PAGE, ProbeRow, ProbeState, ProbeTable};
+use probity_pages::{PROBES_PER_PAGE, ProbeRow, ProbeTable};
 use probity_proto::severity::is_urgent;
 use probity_proto::v1::{Resource, VoterRecord};
 use probity_proto::{ResourceKind, lower};
 
 use crate::convert::{seconds_u, text, time};
+use crate::health::{self, Assessor, Ranked};
 use crate::incremental::{IncrementalRead, StateReader, TimeSlice, fold, run};
 use crate::owner_texts::display_name;
-use crate::probe_rank::Ranked;
-use crate::{checks, evaluation, maintenance};
+use crate::{checks, evaluation};
 
 /// Selects the rows of the table of probes.
 #[derive(Debug, Default)]
 pub struct RowQuery {
     /// The only status to list.
-    pub status: Option<ProbeState>,
+    pub status: Option<HealthState>,
     /// The number of the page, from 1. A number outside the table means the nearest page.
     pub page: usize,
-    /// The namespaces and names of probes that are degraded even if they are up.
-    pub alerting: BTreeSet<(String, String)>,
 }
 
 /// Sorts the probes by status, and reads the details of those on one page.
@@ -38,16 +36,13 @@ pub(crate) async fn probe_list(
     mut all: Vec<Ranked>,
     query: RowQuery,
 ) -> Result<ProbeTable, ProposeError> {
-    let mut counts = BTreeMap::<ProbeState, usize>::new();
-    for probe in &mut all {
-        if probe.state == ProbeState::Up && query.alerting.contains(&probe.key) {
-            probe.state = ProbeState::Degraded;
-        }
-        *counts.entry(probe.state).or_default() += 1;
+    let mut counts = BTreeMap::<HealthState, usize>::new();
+    for probe in &all {
+        *counts.entry(probe.state.clone()).or_default() += 1;
     }
-    all.retain(|probe| query.status.is_none_or(|status| status == probe.state));
+    all.retain(|probe| query.status.as_ref().is_none_or(|status| *status == probe.state));
     // The latest outage comes first, so that a page of old ones cannot hide it.
-    all.sort_by_key(|probe| (probe.state, Reverse(probe.down_since_us)));
+    all.sort_by_key(|probe| (probe.state.clone(), Reverse(probe.down_since_us)));
     let pages = all.len().div_ceil(PROBES_PER_PAGE).max(1);
     let page = query.page.clamp(1, pages);
     all.truncate(page * PROBES_PER_PAGE);
@@ -81,8 +76,6 @@ fn read_row(state: &State, ranked: &Ranked, answers: &Answers) -> Option<ProbeRo
     let probe = state.resources.get(&resource_key(ResourceKind::Probe.name(), namespace, name))?;
     let spent = slo::of_probe(state, namespace, name)
         .filter_map(|(slo, _)| slo::budget_spent_ppm(state, namespace, &slo.name));
-    let windows = maintenance::running_for(state, probe).into_iter();
-    let pauses = windows.filter(|window| window.probing == MaintenanceProbing::Pause);
     let is_unnotified = alerting::is_unnotified(state, namespace, name);
     let mut row = ProbeRow {
         metadata: Metadata {
@@ -91,7 +84,7 @@ fn read_row(state: &State, ranked: &Ranked, answers: &Answers) -> Option<ProbeRo
             display_name: display_name(probe),
             ..Metadata::default()
         },
-        state: ranked.state,
+        state: ranked.state.clone(),
         targets: ranked.targets,
         targets_down: ranked.targets_down,
         budget_left: spent.max().map(|ppm| 1.0 - ppm as f64 / 1e6),
@@ -99,13 +92,11 @@ fn read_row(state: &State, ranked: &Ranked, answers: &Answers) -> Option<ProbeRo
         can_page: !is_unnotified && can_page(state, probe, answers),
         ..ProbeRow::default()
     };
-    if ranked.state == ProbeState::Paused {
-        row.paused_until = pauses.map(|pause| pause.end).max();
-    }
     if let Some(check) = state.checks.get(&ranked.worst_check) {
         let kind = check.spec.as_ref().and_then(|spec| spec.kind.as_ref());
         row.kind = kind.map_or("", |kind| lower::describe(kind).0);
-        row.check = checks::check(state, check, evaluation::with_runs(state, check));
+        let health = health::describe(&mut Assessor::default(), state, check);
+        row.check = checks::check(state, check, health, evaluation::with_runs(state, check));
         row.interval_seconds = seconds_u(check.interval_us);
         row.problem = state.push_checks.get(&check.check).and_then(|job| text(&job.problem));
     }
@@ -173,21 +164,19 @@ mod tests {
         for (status, page, index, expected) in [
             (None, 0, 0, Some("p9999")),
             (None, 2, 9, Some("p9940")),
-            (None, 2, 10, Some("p5000")),
-            (None, 2, 11, Some("p0000")),
+            (None, 2, 10, Some("p0000")),
             (None, usize::MAX, 49, Some("p9939")),
-            (Some(ProbeState::Up), 1, 0, Some("p0000")),
-            (Some(ProbeState::Paused), 7, 0, None),
+            (Some(HealthState::Up), 1, 0, Some("p0000")),
+            (Some(HealthState::Paused), 7, 0, None),
         ] {
             let all = FixedState::done(wall(&node, &scope, &Search::default())).ranked;
-            let alerting = [("shop".to_owned(), "p5000".to_owned())].into();
 
             let table =
-                FixedState::done(probe_list(&node, all, RowQuery { status, page, alerting }));
+                FixedState::done(probe_list(&node, all, RowQuery { status: status.clone(), page }));
 
             let name = table.rows.get(index).map(|row| row.metadata.name.as_str());
             assert_eq!(name, expected, "{status:?}, page {page}");
-            assert_eq!(table.counts[&ProbeState::Down], 60);
+            assert_eq!(table.counts[&HealthState::Down], 60);
         }
     }
 }

@@ -13,6 +13,7 @@ use probity_proto::v1::*;
 use crate::alerts::AlertSum;
 use crate::broken_receivers::BrokenReceivers;
 use crate::convert::{runs, text, timestamp};
+use crate::health::Assessor;
 use crate::members::{differing_settings, member, member_name, of_members};
 use crate::problems::{FirstLines, Found, TOLD};
 use crate::scope::Scope;
@@ -172,10 +173,7 @@ impl Overview {
 /// problems. It covers only the checks that the caller may see.
 pub(crate) struct Seen {
     pub(crate) scope: Scope,
-    /// The checks for which at least one prober votes "down". Only these checks can have a broken
-    /// path. A broken path means that some probers cannot reach the target, although others can and
-    /// the verdict is not "down".
-    pub(crate) doubted: BTreeSet<String>,
+    pub(crate) assessor: Assessor,
     pub(crate) after: Key,
     pub(crate) up: usize,
     pub(crate) down: usize,
@@ -185,6 +183,10 @@ pub(crate) struct Seen {
     /// The number of checks that are paused by maintenance.
     pub(crate) paused: usize,
     pub(crate) broken: usize,
+    /// The checks that are degraded, or fail in a zone that does not count.
+    pub(crate) partly_failing: usize,
+    /// The first of these that have no other line, and of the checks that are recovering.
+    pub(crate) notes: Vec<String>,
     /// The first few checks that are down, in order of name.
     pub(crate) first_down: Vec<Problem>,
     /// The first few checks with a broken path: the check is not down, and some probers can reach
@@ -206,7 +208,7 @@ impl Seen {
     pub(crate) fn new(scope: Scope, doubted: BTreeSet<String>) -> Seen {
         Seen {
             scope,
-            doubted,
+            assessor: Assessor::with(doubted),
             after: Key::default(),
             up: 0,
             down: 0,
@@ -214,6 +216,8 @@ impl Seen {
             unknown: 0,
             paused: 0,
             broken: 0,
+            partly_failing: 0,
+            notes: Vec::new(),
             first_down: Vec::new(),
             first_broken: Vec::new(),
             unwatched: Vec::new(),
@@ -367,10 +371,11 @@ pub(crate) fn combine(head: Head, overview: Overview, seen: Seen, survey: Survey
             halt.actor, halt.reason
         ));
     }
-    let Seen { up, down, unknown, paused, .. } = seen;
+    let Seen { up, down, unknown, paused, partly_failing, .. } = seen;
     wire::Status {
         probers: o.probers,
-        checks: wire::CheckCounts { up, down, unknown, paused, ..status.checks },
+        checks: wire::CheckCounts { up, down, unknown, paused, partly_failing, ..status.checks },
+        check_notes: seen.notes,
         alerts: o.alert_sum.counts,
         held_alerts: o.alert_sum.first_held,
         notifications: wire::NotificationCounts { undelivered: o.receivers.count_undelivered() },

@@ -1,20 +1,17 @@
 //! Totals over all checks: the verdicts for `status` and `/metrics`, and the account of all runs
 //! (how many were good, bad, missed or pending). The state is read incrementally.
 
-use std::collections::BTreeSet;
-
-use probity_api::{Answer, Problem, Status};
+use probity_api::{Answer, Health, HealthReason, HealthState, Problem, Status};
 use probity_coordinator_node::{Live, ProposeError};
 use probity_core::account::AccountView;
 use probity_core::alerting;
-use probity_core::checks::prober_state;
 use probity_core::verdict::{self, Finding};
 use probity_core::{State, assign, maintenance, pair_key};
 use probity_proto::v1::*;
-use probity_proto::zone;
 
 use crate::as_of::as_of;
 use crate::checks;
+use crate::health::{self, doubted_checks};
 use crate::incremental::{IncrementalRead, StateReader, TimeSlice, fold, run, walk};
 use crate::problems::TOLD;
 use crate::scope::Scope;
@@ -44,19 +41,6 @@ pub(crate) async fn survey(node: &impl StateReader, scope: &Scope) -> Result<Sur
     let zone_gaps = gaps::read(node, scope.clone()).await?;
     let now_us = node.read_state("api::survey", |_, live| live.now_us).await?;
     Ok(Survey { zone_gaps, runs: total(node, now_us).await?, ..routing })
-}
-
-/// The checks that some prober sees as down. One pass over the votes is much faster than a search
-/// for the votes of each check.
-pub(crate) async fn doubted_checks(
-    node: &impl StateReader,
-) -> Result<BTreeSet<String>, ProposeError> {
-    let see = |all: &mut BTreeSet<String>, _: &State, _: &Live<'_>, voter: &VoterRecord| {
-        if prober_state::of(voter).is_down() {
-            all.insert(voter.check.clone());
-        }
-    };
-    fold(node, |state| &state.voters, BTreeSet::new(), see).await
 }
 
 impl IncrementalRead for Overview {
@@ -121,10 +105,12 @@ impl Seen {
                 if alerting::is_standby(state, check) {
                     self.standby += 1;
                 } else if self.first_down.len() < TOLD {
-                    self.first_down.push(down(state, check));
+                    let health = health::describe(&mut self.assessor, state, check);
+                    self.first_down.push(down(state, check, &health));
                 }
             }
         }
+        self.note(state, check);
         if let Some(push) = state.push_checks.get(&check.check).filter(|p| !p.problem.is_empty()) {
             let (name, problem) = (&check.check, &push.problem);
             self.unheard.add(|| format!("push check {name} cannot watch its job: {problem}"));
@@ -143,7 +129,7 @@ impl Seen {
                     self.unwatched.push((of, 1, why));
                 }
             }
-        } else if check.verdict() != Verdict::Down && self.doubted.contains(&check.check) {
+        } else if check.verdict() != Verdict::Down && self.assessor.is_doubted(check) {
             for finding in verdict::findings(state, &check.check) {
                 if let Finding::PathBroken { zones, probers } = finding {
                     self.broken += 1;
@@ -153,6 +139,36 @@ impl Seen {
                     }
                 }
             }
+        }
+    }
+
+    /// Notes a check that is neither down nor simply up. That does not degrade the cluster.
+    fn note(&mut self, state: &State, check: &CheckRecord) {
+        let observed = self.assessor.observe(state, check);
+        let fails_partly = observed == HealthState::Degraded
+            || observed != HealthState::Down && !health::uncounted_zones(state, check).is_empty();
+        self.partly_failing += usize::from(fails_partly);
+        if self.notes.len() == TOLD || !fails_partly && observed != HealthState::Recovering {
+            return;
+        }
+        let health = health::describe(&mut self.assessor, state, check);
+        let mut details = Vec::new();
+        if observed == HealthState::Degraded {
+            details.push(health.degradation());
+        }
+        details.extend(health.uncounted());
+        let mut note = format!("{} is {}", check.check, health.state);
+        if health.state == HealthState::Maintenance {
+            note = format!("{} is in maintenance", check.check);
+        } else if health.state == HealthState::NoData {
+            note = format!("{} has no data", check.check);
+        }
+        if !details.is_empty() {
+            note += &format!(": {}", details.join("; "));
+        }
+        // A broken path is listed as a problem.
+        if health.reason != Some(HealthReason::BrokenPath) {
+            self.notes.push(note);
         }
     }
 }
@@ -182,11 +198,9 @@ fn blocked(check: &CheckRecord, reason: Reason) -> Problem {
     of_probe(check, message)
 }
 
-fn down(state: &State, check: &CheckRecord) -> Problem {
+fn down(state: &State, check: &CheckRecord, health: &Health) -> Problem {
     let name = &check.check;
-    let place = names::of_regional_outage(state, check).map_or(String::new(), |zones| {
-        format!(" from {}", Vec::from_iter(zones.iter().map(|name| zone::shown(name))).join(", "))
-    });
+    let place = health.place().map(|place| format!(" {place}")).unwrap_or_default();
     let message = match alerting::is_unnotified(state, &check.namespace, &check.probe) {
         false => format!("{name} is down{place}"),
         true => format!("{name} is down{place}, and nobody is notified: {}", alerting::ADD_ALERT),

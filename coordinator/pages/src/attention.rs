@@ -1,19 +1,17 @@
 //! Decides which alerts need a person, and writes the sentences about them. All pages follow the
 //! same rule: the head of a page is red only while an unhandled urgent alert fires.
 
-use std::collections::BTreeSet;
-
 use jiff::Timestamp;
 use maud::{Markup, html};
 use probity_api::{
-    Acknowledged, Alert, AlertState, Delivery, Hold, Incident, MaintenanceProbing, Metadata,
-    Object, OutageState, Probe, RunningMaintenance, Verdict,
+    Acknowledged, Alert, AlertState, Delivery, Health, HealthState, Hold, Incident,
+    MaintenanceProbing, Metadata, Object, Outage, Probe, RunningMaintenance,
 };
 use probity_proto::alert_source::AlertSource;
 use probity_proto::severity::is_urgent;
 
 use crate::controls::Permissions;
-use crate::outages::{for_how_long, is_over};
+use crate::outages::for_how_long;
 use crate::shell::Tone;
 use crate::times::{Now, moment};
 use crate::words::{between, names, optional, text};
@@ -51,12 +49,6 @@ pub(crate) fn summary(alert: &Alert) -> Option<&str> {
     alert.annotations.as_ref()?.get("summary").map(String::as_str)
 }
 
-/// Whether an alert fires, and its runs still fail.
-pub(crate) fn is_failing(alert: &Alert) -> bool {
-    alert.state == AlertState::Firing
-        && alert.outage.as_ref().is_some_and(|outage| outage.state == OutageState::Failing)
-}
-
 /// Whether a receiver has learned of an alert, even if a newer message is still on its way.
 pub(crate) fn knows(delivery: &Delivery) -> bool {
     delivery.delivered || delivery.first_delivered_at.is_some() || delivery.covered
@@ -83,7 +75,7 @@ impl<'a> Handling<'a> {
             acknowledged: alert.acknowledged.as_ref(),
             held_by: &alert.held_by,
             receivers: alert.receivers.iter().collect(),
-            is_over: alert.outage.as_ref().is_some_and(is_over),
+            is_over: alert.outage.as_ref().is_some_and(Outage::is_over),
             began: alert.outage.as_ref().map(|outage| outage.started_at),
         }
     }
@@ -95,7 +87,7 @@ impl<'a> Handling<'a> {
             acknowledged: incident.acknowledged.as_ref(),
             held_by: &incident.held_by,
             receivers: Vec::new(),
-            is_over: incident.outage.as_ref().is_some_and(is_over),
+            is_over: incident.outage.as_ref().is_some_and(Outage::is_over),
             began: incident.outage.as_ref().map(|outage| outage.started_at),
         };
         handling.with(incident.alerts.iter().flat_map(|alert| &alert.status.receivers))
@@ -201,7 +193,12 @@ impl<'a> Handling<'a> {
                     (_, Some(hold)) if delivery.suppressed => {
                         " is not notified: " (text(&hold.what))
                     }
-                    _ if delivery.suppressed => " is not notified now",
+                    _ if delivery.suppressed => {
+                        @match &delivery.unsent_because {
+                            Some(why) => { " is not notified: " (text(why)) }
+                            None => " is not notified now",
+                        }
+                    }
                     _ if delivery.last_error.is_none() => " has not been notified yet",
                     _ => { " did not accept it: " (optional(&delivery.last_error)) }
                 }
@@ -244,8 +241,8 @@ pub(crate) fn pause(probe: &Probe) -> Option<&RunningMaintenance> {
 
 /// The state of a probe with a target that is down, for a title.
 pub(crate) fn down_word(probe: &Probe) -> &'static str {
-    let has_working = probe.checks().iter().any(|check| check.verdict == Verdict::Up);
-    if has_working { "partly down" } else { "down" }
+    let is_partial = probe.health().target_count.is_some_and(|down| down < probe.check_count);
+    if is_partial { "partly down" } else { "down" }
 }
 
 /// Says for how long a probe has been down, and from where:
@@ -253,62 +250,57 @@ pub(crate) fn down_word(probe: &Probe) -> &'static str {
 pub(crate) fn outage(probe: &Object<Probe>, now: Now<'_>) -> String {
     let Object { metadata, status, .. } = probe;
     let name = text(metadata.shown_name());
-    if is_job(status)
-        && let Some(outage) = &status.outage
-    {
-        let since = moment(outage.started_at, now);
-        return format!("{name} has been failing since {since}.");
-    }
-    let since = match &status.outage {
+    let health = status.health();
+    let began = health.since.unwrap_or_default();
+    let since = match &health.outage {
+        Some(_) if is_job(status) => {
+            return format!("{name} has been failing since {}.", moment(began, now));
+        }
         Some(outage) => for_how_long(outage, now),
-        // An older coordinator sends only the time of the verdict.
-        None => format!("for {}", between(status.since.unwrap_or_default(), now)),
+        None if health.since.is_none() => return format!("{name} is {}.", down_word(status)),
+        None => format!("for {}", between(began, now)),
     };
-    let down = status.checks().iter().filter(|check| check.verdict == Verdict::Down).count();
-    if status.check_count > 1 && (1..status.check_count).contains(&down) {
+    if let Some(down) = health.target_count.filter(|down| *down < status.check_count) {
         let count = status.check_count;
         return format!("{down} of {count} targets of {name} are down, the first {since}.");
     }
-    let place = place(status);
-    let space = if place.is_empty() { "" } else { " " };
+    let place = place(&health);
+    // The length can end in "on and off".
+    let has_comma = since.contains(',');
+    let space = if place.is_empty() {
+        ""
+    } else if has_comma {
+        ", "
+    } else {
+        " "
+    };
     format!("{name} has been down {since}{space}{place}.")
 }
 
-/// Returns a phrase that names the locations where a probe fails:
+/// Names the zones in which a probe fails:
 ///
-/// - `in all 5 zones` or `in ams and fra`, if the probe is down.
-/// - `from fra only`, if the probe is up but some probers cannot reach its target.
-/// - An empty string, if the probe runs in only one zone and is down, or if the function finds no
-///   location to name.
-pub(crate) fn place(probe: &Probe) -> String {
-    let cut_off =
-        probe.cut_off().map(|v| v.voting_zone().filter(|z| !z.is_empty()).unwrap_or(&v.prober));
-    let cut_off: BTreeSet<&str> = cut_off.collect();
-    if probe.verdict == Verdict::Up && !cut_off.is_empty() {
-        return format!("from {} only", names(cut_off));
-    }
-    let checks = probe.checks().iter().filter(|check| check.verdict == Verdict::Down);
-    let voters: Vec<_> = checks.flat_map(|check| &check.probers).collect();
-    let zones = |is_down: bool| -> BTreeSet<&str> {
-        let of = voters.iter().filter(|voter| (voter.voice == Verdict::Down) == is_down);
-        of.filter_map(|voter| voter.voting_zone()).filter(|zone| !zone.is_empty()).collect()
-    };
-    let (down, others) = (zones(true), zones(false));
-    match (down.len(), others.is_empty()) {
-        (0, _) | (1, true) => String::new(),
-        // These are the zones of `probity up --demo`, which are all on one host.
-        (_, true) if down == BTreeSet::from(["a", "b", "c"]) => String::new(),
-        (count, true) => format!("in all {count}\u{a0}zones"),
-        // Naming some zones would say that the others work.
-        (_, false) if voters.iter().all(|voter| voter.voice != Verdict::Up) => String::new(),
-        (_, false) => format!("in {}", names(down)),
+/// - `in all 5 zones` or `in ams and fra`, if it is down.
+/// - `from fra only`, if it is degraded.
+/// - Nothing if it has one zone, or if no zone is known to work: naming some would say that.
+pub(crate) fn place(health: &Health) -> String {
+    let Health { failing_zones, working_zones, unknown_zones, failing_probers, .. } = health;
+    let zones = names(failing_zones.iter().map(|name| probity_proto::zone::shown(name)));
+    let is_regional = !failing_zones.is_empty() && !working_zones.is_empty();
+    match (*health.observed() == HealthState::Down, is_regional) {
+        (true, true) => format!("in {zones}"),
+        (true, false) if failing_zones.len() > 1 && unknown_zones.is_empty() => {
+            format!("in all {}\u{a0}zones", failing_zones.len())
+        }
+        (false, true) => format!("from {zones} only"),
+        (false, false) if !failing_probers.is_empty() => {
+            format!("from {} only", names(failing_probers.iter().map(String::as_str)))
+        }
+        (true | false, false) => String::new(),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use probity_api::{Check, Voter};
-
     use super::*;
 
     #[test]
@@ -336,15 +328,19 @@ mod tests {
 
     #[test]
     fn outage_says_from_where() {
-        let voter = |zone: &str, voice: &str| Voter {
-            zone: Some(zone.to_owned()),
-            voice: voice.into(),
-            ..Voter::default()
-        };
-        let probe = |voters: &[(&str, &str)]| {
-            let probers = voters.iter().map(|(zone, voice)| voter(zone, voice)).collect();
-            let check = Check { verdict: Verdict::Down, probers, ..Check::default() };
-            let status = Probe { checks: Some(vec![check]), check_count: 1, ..Probe::default() };
+        let probe = |zones: &[(&str, &str)]| {
+            let named = |wanted: &str| {
+                let found = zones.iter().filter(|(_, state)| *state == wanted);
+                found.map(|(zone, _)| (*zone).to_owned()).collect()
+            };
+            let health = Health {
+                since: Some(Timestamp::UNIX_EPOCH),
+                failing_zones: named("down"),
+                working_zones: named("up"),
+                unknown_zones: named("unknown"),
+                ..Health::of(HealthState::Down)
+            };
+            let status = Probe { health: Some(health), check_count: 1, ..Probe::default() };
             let metadata = Metadata { name: "checkout".to_owned(), ..Metadata::default() };
             Object { metadata, status, ..Object::default() }
         };
@@ -356,7 +352,6 @@ mod tests {
                 &[("fra", "down"), ("ams", "down")],
                 "checkout has been down for 8 min in all 2 zones.",
             ),
-            (&[("a", "down"), ("b", "down"), ("c", "down")], "checkout has been down for 8 min."),
             (&[("fra", "down"), ("ams", "unknown")], "checkout has been down for 8 min."),
             (&[("fra", "down"), ("ams", "up")], "checkout has been down for 8 min in fra."),
         ] {
@@ -364,6 +359,7 @@ mod tests {
         }
         let mut many = probe(&[("fra", "down"), ("ams", "down")]);
         many.status.check_count = 10;
+        many.status.health.as_mut().expect("a status").target_count = Some(1);
         let sentence = outage(&many, now).replace('\u{a0}', " ");
         assert_eq!(sentence, "1 of 10 targets of checkout are down, the first for 8 min.");
     }

@@ -1,10 +1,10 @@
 //! The overview as plain text, for `probity top`. It has the same headline as the web page, and
 //! lists problems in the same order.
 
-use probity_api::{Metadata, Object};
+use probity_api::{HealthState, Metadata, Object};
 
 use crate::findings::{Findings, Firing, Overview};
-use crate::outages::age;
+use crate::outages::state_age;
 use crate::overview::{head, remarks};
 use crate::shell::{Site, Tone};
 use crate::times::{Now, ago};
@@ -33,7 +33,7 @@ pub struct Digest {
 pub fn digest(site: &Site, view: &Overview) -> Digest {
     let (now, found) = (site.now(), Findings::of(view));
     let (head, probers) = (head(site, view, &found), &site.status.probers);
-    let up: usize = view.groups.values().map(|group| group.count).sum();
+    let up = view.table.count(&HealthState::Up);
     let facts = format!(
         "{}   {} of {} up   {} of {} healthy",
         now.format(now.at, "%T %Z"),
@@ -83,11 +83,12 @@ fn subject(firing: &Firing<'_>) -> String {
 fn not_paging(found: &Findings<'_>, now: Now<'_>) -> Rows {
     let mut rows = Rows::new();
     for Object { metadata: Metadata { namespace, name, .. }, status, .. } in
-        found.probes.iter().chain(&found.paused)
+        found.probes.iter().chain(&found.harmless)
     {
         let name = format!("{namespace}/{name}");
-        let age = age(status.outage.as_ref(), status.since, now).unwrap_or_else(|| "-".to_owned());
-        rows.push(vec![name, status.verdict.to_string(), age, what(status, now)]);
+        let health = status.health();
+        let age = state_age(&health, now).unwrap_or_else(|| "-".to_owned());
+        rows.push(vec![name, health.state.to_string(), age, what(status, now)]);
     }
     for ticket in found.other_tickets() {
         let age = ticket.age(now);

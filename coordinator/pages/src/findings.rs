@@ -6,15 +6,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use probity_api::{
-    Alert, AlertState, Annotation, GameDay, Incident, List, Maintenance, Metadata, Object, Outage,
-    OutageState, Probe, Slo, Verdict,
+    Alert, AlertState, AlertTrigger, Annotation, GameDay, HealthReason, HealthState, Incident,
+    List, Maintenance, Metadata, Object, Outage, OutageState, Probe, Slo,
 };
 use probity_proto::alert_source::AlertSource;
 use probity_proto::severity::is_urgent;
 
-use crate::attention::{Handling, is_failing, knows, outage, pause, source, subject, summary};
+use crate::attention::{Handling, knows, outage, source, subject, summary};
 use crate::groups::Group;
+use crate::lists::table::contains_words;
 use crate::outages::{aftermath, age, began};
+use crate::probe_state::recovery;
 use crate::probe_table::ProbeTable;
 use crate::search::Search;
 use crate::times::Now;
@@ -27,14 +29,11 @@ pub struct Overview {
     pub search: Search,
     /// How many probes match the search.
     pub total: usize,
-    /// How many of the matching probes are down.
-    pub down: usize,
-    /// The probes in trouble, up to a limit: down, unknown, or unreachable from some zones. Those
-    /// that are down come first.
+    /// The probes that are not up, up to a limit, in the order of the table.
     pub troubled: Vec<Object<Probe>>,
     /// The number of probes in trouble that did not fit into `troubled`.
     pub troubled_more: usize,
-    /// The table of probes. `probity top` leaves it empty.
+    /// The table of probes. `probity top` has only its counts.
     pub table: ProbeTable,
     /// The probes, divided into groups and keyed by group name. The viewer chooses how to group
     /// them, for example by namespace or by team.
@@ -54,30 +53,21 @@ pub struct Overview {
 }
 
 impl Overview {
-    /// The namespace and the name of each probe whose current runs make an alert fire. Such a probe
-    /// can be up, if it is slow or fails intermittently.
-    pub fn alerting_probes(&self) -> BTreeSet<(String, String)> {
-        let failing = self.alerts.items.iter().filter(|alert| is_failing(&alert.status));
-        let named = failing.filter_map(|alert| {
-            let name = Firing::of(alert, self).probe_name?;
-            Some((alert.metadata.namespace.clone(), name.to_owned()))
-        });
-        named.collect()
+    /// How many probes are down or degraded.
+    pub(crate) fn failing(&self) -> usize {
+        self.table.count(&HealthState::Down) + self.table.count(&HealthState::Degraded)
     }
 
-    /// Whether the table shows a probe as down because an edit has reset that verdict.
-    fn was_down_before_edit(&self, probe: &Object<Probe>) -> bool {
-        let Metadata { namespace, name, .. } = &probe.metadata;
-        let mut down = self.table.rows.iter().filter(|row| row.targets_down > 0);
-        probe.status.verdict == Verdict::Unknown
-            && down.any(|row| row.metadata.namespace == *namespace && row.metadata.name == *name)
+    /// The first probes with this status.
+    pub(crate) fn with_state(&self, state: &HealthState) -> Vec<&Object<Probe>> {
+        self.troubled.iter().filter(|probe| probe.status.health().state == *state).collect()
     }
+}
 
-    /// Returns the number of healthy probes. A probe is healthy if it is up and has no broken
-    /// network path between a prober and a target.
-    pub(crate) fn up(&self) -> usize {
-        self.total.saturating_sub(self.troubled.len() + self.troubled_more)
-    }
+/// Whether an alert fires in an open incident. A burn alert can outlast its incident for days.
+pub(crate) fn is_open(alert: &Alert) -> bool {
+    alert.state == AlertState::Firing
+        && alert.outage.as_ref().is_none_or(|outage| outage.state != OutageState::Ended)
 }
 
 /// What the newest runs say about a firing alert, from most to least pressing.
@@ -174,6 +164,11 @@ impl<'a> Firing<'a> {
         self.display_name.map_or_else(|| self.subject(), text)
     }
 
+    /// Whether the alert has no probe, and so no row in the table.
+    pub(crate) fn lacks_probe(&self) -> bool {
+        self.probe_name.is_none()
+    }
+
     /// The names of the incident's other probes that fail now.
     pub(crate) fn also_failing(&self) -> Vec<&'a str> {
         let failing = self.others.iter().filter(|other| other.condition() == Condition::Failing);
@@ -211,7 +206,7 @@ impl<'a> Firing<'a> {
 
     /// Whether the alert's probe is down now. Runs can also fail too rarely for that, or be slow.
     pub(crate) fn is_down(&self) -> bool {
-        self.probe.is_some_and(|probe| probe.status.verdict == Verdict::Down)
+        self.probe.is_some_and(|probe| *probe.status.health().observed() == HealthState::Down)
     }
 
     /// For how long the problem has lasted.
@@ -226,7 +221,7 @@ impl<'a> Firing<'a> {
             Condition::Failing => format!("{subject} is failing"),
             Condition::Other => format!("alert about {subject}"),
             Condition::Unknown => format!("{subject} unknown"),
-            Condition::Recovered => format!("{subject} has recovered"),
+            Condition::Recovered => format!("{subject} is recovering"),
         }
     }
 
@@ -239,6 +234,17 @@ impl<'a> Firing<'a> {
         }
         let subject = self.shown_name();
         let after = self.outage.and_then(|outage| aftermath(&subject, outage, now));
+        let health = self.probe.map(|probe| probe.status.health()).unwrap_or_default();
+        if after.is_none() && self.condition() == Condition::Failing {
+            // The summary of a slow or a burning alert has numbers that the status lacks.
+            let is_of_verdict =
+                self.alert.status.trigger.as_ref().is_some_and(AlertTrigger::is_down_for);
+            if health.state == HealthState::Recovering {
+                return format!("{subject} is recovering: {}.", recovery(&health, now));
+            } else if health.state == HealthState::Degraded && is_of_verdict {
+                return format!("{subject} is degraded: {}.", text(&health.degradation()));
+            }
+        }
         after.unwrap_or_else(|| match summary(&self.alert.status) {
             Some(summary) => format!("{}.", capitalized(&text(summary))),
             None => format!("Alert {} fires.", text(&self.alert.metadata.name)),
@@ -294,6 +300,20 @@ fn by_incident(mut all: Vec<Firing<'_>>) -> Vec<Firing<'_>> {
     firsts
 }
 
+/// The open incidents that match the search, and in which no alert fires.
+fn find_closing(view: &Overview) -> Vec<&Object<Incident>> {
+    let firing = view.alerts.items.iter().filter(|alert| is_open(&alert.status));
+    let firing: BTreeSet<u64> = firing.filter_map(|alert| alert.status.incident).collect();
+    let is_closing = |Object { status, .. }: &&Object<Incident>| {
+        let texts =
+            Vec::from_iter(status.probes.iter().chain([&status.headline]).map(String::as_str));
+        status.state != AlertState::Resolved
+            && !firing.contains(&status.number)
+            && contains_words(&texts, &view.search.words)
+    };
+    view.incidents.items.iter().filter(is_closing).collect()
+}
+
 /// The problems that the overview shows, sorted by urgency.
 pub(crate) struct Findings<'a> {
     /// The incidents in which an urgent alert fires.
@@ -302,19 +322,19 @@ pub(crate) struct Findings<'a> {
     pub(crate) tickets: Vec<Firing<'a>>,
     /// The number of urgent alerts that do not match the search, and still need a person.
     pub(crate) elsewhere: usize,
-    /// The probes that have a problem but no urgent alert. Each of these probes is down, unknown or
-    /// partly unreachable.
+    /// The probes that are down, degraded or without data, and have no urgent alert.
     pub(crate) probes: Vec<&'a Object<Probe>>,
     /// The number of further such probes, which the overview has not read.
     pub(crate) probes_more: usize,
-    /// The probes that a maintenance pauses.
-    pub(crate) paused: Vec<&'a Object<Probe>>,
+    /// The other probes that are not up, and have no urgent alert. They need no person.
+    pub(crate) harmless: Vec<&'a Object<Probe>>,
+    /// The open incidents in which no alert fires.
+    pub(crate) closing: Vec<&'a Object<Incident>>,
 }
 
 impl<'a> Findings<'a> {
     pub(crate) fn of(view: &'a Overview) -> Findings<'a> {
-        let firing =
-            view.alerts.items.iter().filter(|alert| alert.status.state == AlertState::Firing);
+        let firing = view.alerts.items.iter().filter(|alert| is_open(&alert.status));
         let all = firing.map(|alert| Firing::of(alert, view));
         let (found, others): (Vec<_>, Vec<_>) =
             all.partition(|firing| firing.matches(&view.search.words));
@@ -324,19 +344,27 @@ impl<'a> Findings<'a> {
         let paged = || urgent.iter().flat_map(Firing::all).filter(is_troubled);
         let is_paged =
             |probe| paged().any(|firing| firing.probe.is_some_and(|p| std::ptr::eq(p, probe)));
-        let unpaged = view.troubled.iter().filter(|probe| !is_paged(*probe));
+        let (problems, mut harmless): (Vec<_>, Vec<_>) = view
+            .troubled
+            .iter()
+            .partition(|probe| probe.status.health().state <= HealthState::NoData);
+        let unread = view.failing() + view.table.count(&HealthState::NoData);
+        let unread = unread.saturating_sub(problems.len());
+        let has_page = |probe| urgent.iter().any(|firing| firing.is_about(probe));
+        harmless.retain(|probe| !has_page(*probe));
         // After an edit, the runs can recover before the probe has a verdict again.
-        let unpaged = unpaged.filter(|probe| {
-            !(view.was_down_before_edit(probe) && urgent.iter().any(|f| f.is_about(probe)))
-        });
-        let (paused, probes) = unpaged.partition(|probe| pause(&probe.status).is_some());
-        let unread = paged().filter(|f| f.probe.is_none() && f.condition() != Condition::Other);
-        let unread = unread.filter(|firing| firing.slo.is_none() || firing.probe_name.is_some());
-        let unread: BTreeSet<_> =
-            unread.map(|firing| (&firing.alert.metadata.namespace, firing.probe_name)).collect();
-        let probes_more = view.troubled_more.saturating_sub(unread.len());
+        let is_edited =
+            |probe: &Object<Probe>| probe.status.health().reason == Some(HealthReason::Edited);
+        let mut probes = problems;
+        probes.retain(|probe| !(is_paged(*probe) || is_edited(probe) && has_page(*probe)));
+        let paging = paged().filter(|f| f.probe.is_none() && f.condition() != Condition::Other);
+        let paging = paging.filter(|firing| firing.slo.is_none() || firing.probe_name.is_some());
+        let paging: BTreeSet<_> =
+            paging.map(|firing| (&firing.alert.metadata.namespace, firing.probe_name)).collect();
+        let probes_more = unread.saturating_sub(paging.len());
         let elsewhere = others.iter().filter(is_troubled).filter(|f| f.is_urgent()).count();
-        Findings { urgent, tickets, elsewhere, probes, probes_more, paused }
+        let closing = find_closing(view);
+        Findings { urgent, tickets, elsewhere, probes, probes_more, harmless, closing }
     }
 
     /// Returns the tickets that need their own entry on the page. A ticket is a firing alert that

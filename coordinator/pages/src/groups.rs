@@ -22,7 +22,7 @@ pub struct Group {
     pub first: Vec<(String, String)>,
     /// How many probes of the group are down.
     pub down: usize,
-    /// How many probes of the group are unknown, or unreachable from some zones.
+    /// How many probes of the group are neither up nor down.
     pub doubtful: usize,
 }
 

@@ -97,7 +97,7 @@ fn for_whom(site: &Site, view: &Incident) -> Markup {
             @if let Some(probe) = view.present().filter(|probe| is_job(probe)) {
                 (reports(probe, now))
             } @else if let Some(probe) = view.present() {
-                h2 { (title) small { (place(probe)) } }
+                h2 { (title) small { (place(&probe.health())) } }
                 (runs_by_prober(site, failing_check(view.checks(probe))))
                 @let interval = duration(view.around.interval_seconds);
                 p.note { "A run every " (interval) ", latest last." }

@@ -79,7 +79,7 @@ pub use maintenance_form::new_maintenance;
 pub use overview::overview;
 pub use probe::{ProbePage, RANGES, TargetUptime, probe, shown_targets};
 pub use probe_editor::{ProbeEditor, ProbeSource, edit_probe, new_probe};
-pub use probe_state::ProbeState;
+pub use probe_state::parse_status;
 pub use probe_table::{PROBES_PER_PAGE, ProbeRow, ProbeTable};
 pub use receiver_form::new_receiver;
 pub use recording::recording;

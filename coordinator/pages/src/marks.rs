@@ -30,6 +30,9 @@ pub(crate) enum Mark {
     Path,
     /// A problem that is not urgent: a person should look at it soon, but not immediately.
     Soon,
+    Degraded,
+    Recovering,
+    Maintenance,
     /// Too little data.
     Unknown,
     /// A problem that has ended.
@@ -46,6 +49,9 @@ pub(crate) fn mark(mark: Mark) -> Markup {
         Mark::Down => ("s down", "down"),
         Mark::Path => ("s path", "unreachable from some zones"),
         Mark::Soon => ("s soon", "can wait"),
+        Mark::Degraded => ("s soon", "degraded"),
+        Mark::Recovering => ("s past", "recovering"),
+        Mark::Maintenance => ("s paused", "maintenance"),
         Mark::Unknown => ("s unk", "unknown"),
         Mark::Past => ("s past", "over"),
         Mark::Made => ("s made", "game day"),

@@ -3,15 +3,10 @@
 //! the clock.
 
 use jiff::Timestamp;
-use probity_api::{Incident, Outage, OutageState};
+use probity_api::{Health, HealthState, Incident, Outage, OutageState};
 
 use crate::times::{Now, moment};
-use crate::words::{between, duration};
-
-/// Whether the runs are good again.
-pub(crate) fn is_over(outage: &Outage) -> bool {
-    matches!(outage.state, OutageState::Recovered | OutageState::Ended)
-}
+use crate::words::between;
 
 /// When the problem of an incident began. If that is not known: when its first alert fired.
 pub(crate) fn began(incident: &Incident) -> Timestamp {
@@ -19,20 +14,14 @@ pub(crate) fn began(incident: &Incident) -> Timestamp {
     incident.outage.as_ref().map(|o| o.started_at).or_else(of_alert).unwrap_or(incident.opened_at)
 }
 
-/// The length: `2 min 35 s`, `3 min in 2 outages`, or `at least 2 min` if nobody saw the end.
+/// The length: `2 min 35 s`, `6 min, on and off`, or `at least 2 min` if no run saw the end.
 pub(crate) fn length(outage: &Outage) -> String {
-    let least = if outage.end_unseen { "at least " } else { "" };
-    match outage.relapses {
-        0 => format!("{least}{}", between(outage.started_at, outage.ended_at)),
-        more => {
-            format!("{least}{} in {} outages", duration(outage.seconds.floor().max(1.0)), more + 1)
-        }
-    }
+    outage.describe_length(&between(outage.started_at, outage.ended_at))
 }
 
 /// Whether only one round of runs has failed so far. For a daily job, that lasts a day.
 fn has_no_length(outage: &Outage) -> bool {
-    !is_over(outage) && outage.seconds < 1.0
+    !outage.is_over() && outage.ended_at.duration_since(outage.started_at).as_secs() < 1
 }
 
 /// The end of a sentence about something that is down: `for 8 min`, or `since 02:30`.
@@ -47,7 +36,8 @@ pub(crate) fn for_how_long(outage: &Outage, now: Now<'_>) -> String {
 pub(crate) fn lasted(outage: &Outage, now: Now<'_>) -> String {
     match outage.state {
         _ if has_no_length(outage) => for_how_long(outage, now),
-        OutageState::Failing => format!("{} so far", length(outage)),
+        OutageState::Failing => outage
+            .describe_length(&format!("{} so far", between(outage.started_at, outage.ended_at))),
         OutageState::Unknown if outage.recovered_at.is_some() => length(outage),
         OutageState::Unknown | OutageState::Other(_) => format!("at least {}", length(outage)),
         OutageState::Recovered | OutageState::Ended => length(outage),
@@ -69,14 +59,21 @@ pub(crate) fn age(
     }
 }
 
+/// For how long a probe or a check has had its status.
+pub(crate) fn state_age(health: &Health, now: Now<'_>) -> Option<String> {
+    let outage = health.outage.as_deref().filter(|_| health.state != HealthState::Recovering);
+    age(outage, health.since, now)
+}
+
 /// Says what has become of an outage that is not failing now. `subject` begins the sentence.
 pub(crate) fn aftermath(subject: &str, outage: &Outage, now: Now<'_>) -> Option<String> {
     let (length, end) = (length(outage), moment(outage.ended_at, now));
     match outage.state {
         OutageState::Failing | OutageState::Other(_) => None,
         OutageState::Recovered => {
-            let since = moment(outage.recovered_at.unwrap_or(outage.ended_at), now);
-            Some(format!("{subject} recovered at {since}, after failing for {length}."))
+            let last = moment(outage.recovered_at.unwrap_or(outage.ended_at), now);
+            let since = format!("no failure since {last}, after a problem of {length}");
+            Some(format!("{subject} is recovering: {since}."))
         }
         OutageState::Unknown if outage.recovered_at.is_some() => Some(format!(
             "{subject} recovered at {end}, after failing for {length}, but its state is not known \

@@ -1,16 +1,18 @@
 //! The overview, which is the first page. It has a banner, and the table of all probes.
 
 use maud::{Markup, html};
-use probity_api::{Metadata, Object, Problem, Status, Verdict};
+use probity_api::{
+    AlertState, HealthReason, HealthState, Metadata, Object, Probe, Problem, Status,
+};
 
 use crate::attention::{down_word, is_job, outage};
 use crate::coverage::coverage;
 use crate::fields::result_area;
-use crate::findings::{Condition, Findings, Firing, Overview};
+use crate::findings::{Condition, Findings, Firing, Overview, is_open};
 use crate::groups::{FEW_PROBES, groups};
 use crate::marks::with_commands;
 use crate::own_health::{BLIND, NOT_LIVE, blindness, silent_coordinators};
-use crate::probe_state::ProbeState;
+use crate::probe_state::recovery;
 use crate::probe_table::probe_table;
 use crate::recent::what_changed;
 use crate::search::Grouping;
@@ -51,21 +53,24 @@ pub(crate) fn head(site: &Site, view: &Overview, found: &Findings<'_>) -> Head {
     let blind_first = blind.take_if(|_| !found.urgent.iter().any(is_seen));
     let (named, rest) = match blind_first {
         Some(_) => found.urgent.iter().partition(|firing| firing.is_blindness()),
-        None => split(found),
+        None => split(view, found),
     };
     let (tone, title, sentence) = match (blind_first, &named[..]) {
         (Some(sentence), _) => {
             let tones = found.urgent.iter().map(|firing| firing.handling().tone());
             (tones.fold(Tone::Finding, Tone::max), BLIND.to_owned(), sentence)
         }
-        (None, []) => match silent.take_if(|_| view.down == 0) {
+        (None, []) => match silent.take_if(|_| view.table.count(&HealthState::Down) == 0) {
             Some(sentence) => (Tone::Finding, "a coordinator is silent".to_owned(), sentence),
             None if !site.is_live => (Tone::Finding, "not live".to_owned(), NOT_LIVE.to_owned()),
             None => calm(now, view, found),
         },
-        (None, [one]) => (one.handling().tone(), one.title(), one.sentence(now)),
+        (None, [one]) => {
+            let sentence = one.sentence(now) + &other_failures(view, one);
+            (one.handling().tone(), one.title(), sentence)
+        }
         (None, [first, ..]) => {
-            let title = format!("{} are failing", subjects(&named));
+            let title = format!("{} are failing", failing_subjects(view, &named));
             (first.handling().tone(), title.clone(), format!("{title}."))
         }
     };
@@ -88,12 +93,12 @@ type Incidents<'a> = Vec<&'a Firing<'a>>;
 /// Splits the urgent incidents into those that the headline names, and the rest. The headline names
 /// the most pressing one. If that is failing, it names all that are failing. An incident that has
 /// recovered gives way to a probe that is down.
-fn split<'a>(found: &'a Findings<'_>) -> (Incidents<'a>, Incidents<'a>) {
-    let is_any_down = found.probes.iter().any(|probe| probe.status.verdict == Verdict::Down);
+fn split<'a>(view: &Overview, found: &'a Findings<'_>) -> (Incidents<'a>, Incidents<'a>) {
+    let is_any_down = view.table.count(&HealthState::Down) > 0;
     let Some(first) = found.urgent.first() else { return Default::default() };
     found.urgent.iter().partition(|firing| match first.condition() {
         Condition::Failing => firing.condition() == Condition::Failing,
-        Condition::Recovered if is_any_down => false,
+        Condition::Recovered if is_any_down && !firing.is_down() => false,
         Condition::Other | Condition::Unknown | Condition::Recovered => {
             std::ptr::eq(*firing, first)
         }
@@ -105,6 +110,33 @@ fn subjects(incidents: &[&Firing<'_>]) -> String {
     names(subjects.iter().map(String::as_str))
 }
 
+/// Names the subjects of failing incidents. Their number is that of the rows that are Down or
+/// Degraded, and of the incidents without a probe: an incident can have several probes, or none.
+fn failing_subjects(view: &Overview, incidents: &[&Firing<'_>]) -> String {
+    let mut first: Vec<String> = incidents.iter().map(|firing| firing.shown_name()).collect();
+    first.dedup();
+    let count = view.failing() + incidents.iter().filter(|firing| firing.lacks_probe()).count();
+    names_of(&Vec::from_iter(first.iter().map(String::as_str)), count.max(first.len()))
+}
+
+/// Counts the failing rows that a headline about one incident does not name.
+fn other_failures(view: &Overview, named: &Firing<'_>) -> String {
+    let is_counted = named
+        .probe
+        .map_or(!named.lacks_probe() && named.condition() == Condition::Failing, |probe| {
+            probe.status.health().state <= HealthState::Degraded
+        });
+    more_failing(view.failing().saturating_sub(usize::from(is_counted)))
+}
+
+fn more_failing(count: usize) -> String {
+    match count {
+        0 => String::new(),
+        1 => " 1 other probe is failing.".to_owned(),
+        more => format!(" {} other probes are failing.", thousands(more as u64)),
+    }
+}
+
 /// Says who takes care of the incidents in the headline.
 fn handling(now: Now<'_>, named: &[&Firing<'_>]) -> Markup {
     let taken = named.iter().filter(|firing| firing.alert.status.acknowledged.is_some()).count();
@@ -113,7 +145,7 @@ fn handling(now: Now<'_>, named: &[&Firing<'_>]) -> Markup {
             [] => {}
             [one] => {
                 @if one.condition() == Condition::Recovered {
-                    "Its alert fires until the failures have left the alert’s window. "
+                    "Its alert resolves if the runs stay good. "
                 } @else {
                     (one.handling().first_delivery(now)) (one.handling().sentence(now)) " "
                 }
@@ -144,64 +176,86 @@ fn besides(rest: &[&Firing<'_>]) -> Markup {
         }
         @if !recovered.is_empty() {
             (subjects(&recovered))
-            @if recovered.len() == 1 { " has" } @else { " have" } " recovered. "
+            @if recovered.len() == 1 { " is" } @else { " are" } " recovering. "
         }
     }
 }
 
-/// The tone, title and headline of the overview while there are no urgent alerts.
-fn calm(now: Now<'_>, view: &Overview, found: &Findings<'_>) -> (Tone, String, String) {
+/// The tone, the title and the headline of the overview.
+type Banner = (Tone, String, String);
+
+/// The banner while there are no urgent alerts. It names the probes with the worst status.
+fn calm(now: Now<'_>, view: &Overview, found: &Findings<'_>) -> Banner {
     let words = text(&view.search.words);
-    let named = |verdict: Verdict| -> Vec<&str> {
-        let of = found.probes.iter().filter(|p| p.status.verdict == verdict);
-        of.map(|p| p.metadata.shown_name()).collect()
-    };
-    let (down, unknown) = (named(Verdict::Down), named(Verdict::Unknown));
     let tickets: Vec<_> = found.other_tickets().collect();
     let say = |tone, title: &str, sentence: String| (tone, title.to_owned(), sentence);
-    match (&down[..], &tickets[..], &unknown[..]) {
-        (_, [], _) if view.total == 0 && words.is_empty() => without_probes(view),
-        (_, [], _) if view.total == 0 => {
+    let worst = HealthState::ALL.into_iter().find(|state| view.table.count(state) > 0);
+    let worst = worst.unwrap_or(HealthState::Up);
+    match &tickets[..] {
+        [] if view.total == 0 && words.is_empty() => without_probes(view),
+        [] if view.total == 0 => {
             say(Tone::Fine, "nothing found", format!("No probe matches “{words}”."))
         }
-        ([name], ..) if view.down == 1 => {
-            let probe = found.probes.iter().find(|probe| probe.status.verdict == Verdict::Down);
-            let sentence = probe.map_or_else(String::new, |probe| outage(probe, now));
-            let state = probe.map_or("down", |probe| down_word(&probe.status));
-            say(Tone::Finding, &format!("{name} is {state}"), sentence)
-        }
-        ([_, ..], ..) => {
-            let title = format!("{} are down", names_of(&down, view.down));
-            say(Tone::Finding, &title, format!("{title}."))
-        }
-        (_, [ticket], _) => say(Tone::Finding, "a finding", ticket.sentence(now)),
-        (_, [_, _, ..], _) => {
+        _ if worst <= HealthState::Degraded => describe_worst(now, view, &worst),
+        [ticket] => say(Tone::Finding, "a finding", ticket.sentence(now)),
+        [_, _, ..] => {
             let title = format!("{} findings", tickets.len());
             say(Tone::Finding, &title, format!("{title} can wait until tomorrow."))
         }
-        (_, _, [_, ..]) => {
-            // The list has the down probes first, and shows none here. So the probes that did not
-            // fit into it are counted as unknown, too.
-            let count = unknown.len() + found.probes_more;
-            let who = names_of(&unknown, count);
-            let verb = if count == 1 { "is" } else { "are" };
-            let mut states = found.probes.iter().map(|probe| ProbeState::of(&probe.status));
-            if found.probes_more == 0 && states.all(|state| state == ProbeState::Pending) {
-                return say(Tone::Fine, "pending", format!("{who} {verb} pending."));
-            }
-            let title = format!("{who} unknown");
-            say(Tone::Finding, &title, format!("It is not known whether {who} {verb} up."))
-        }
-        _ if !named(Verdict::Up).is_empty() => {
-            let sentence = format!("Some zones cannot reach {}.", names(named(Verdict::Up)));
-            say(Tone::Finding, "a path is broken", sentence)
-        }
-        _ => say(Tone::Fine, "all up", all_up(view, &words)),
+        [] => describe_worst(now, view, &worst),
     }
 }
 
+/// The banner about the probes with the status `worst`.
+fn describe_worst(now: Now<'_>, view: &Overview, worst: &HealthState) -> Banner {
+    let (probes, count) = (view.with_state(worst), view.table.count(worst));
+    let who = names_of(&shown_names(&probes), count);
+    let verb = if count == 1 { "is" } else { "are" };
+    let only = probes.first().filter(|_| count == 1);
+    let health = only.map(|probe| probe.status.health()).unwrap_or_default();
+    let title = format!("{who} {verb} {worst}");
+    match worst {
+        HealthState::Down => {
+            let others = more_failing(view.failing() - count);
+            match only {
+                Some(probe) => {
+                    let title = format!("{who} is {}", down_word(&probe.status));
+                    (Tone::Finding, title, outage(probe, now) + &others)
+                }
+                None => (Tone::Finding, title.clone(), format!("{title}.{others}")),
+            }
+        }
+        HealthState::Degraded if only.is_some() => {
+            let sentence = format!("{title}: {}.", text(&health.degradation()));
+            let is_path = health.reason == Some(HealthReason::BrokenPath);
+            (Tone::Finding, if is_path { "a path is broken".to_owned() } else { title }, sentence)
+        }
+        HealthState::Degraded => (Tone::Finding, title.clone(), format!("{title}.")),
+        HealthState::NoData | HealthState::Other(_) => {
+            let sentence = format!("It is not known whether {who} {verb} up.");
+            (Tone::Finding, format!("{who} unknown"), sentence)
+        }
+        HealthState::Maintenance => {
+            (Tone::Fine, "maintenance".to_owned(), format!("{who} {verb} in maintenance."))
+        }
+        HealthState::Recovering if only.is_some() => {
+            let sentence = format!("{title}: {}.", recovery(&health, now));
+            (Tone::Fine, title, sentence)
+        }
+        HealthState::Recovering => (Tone::Fine, title.clone(), format!("{title}.")),
+        HealthState::Pending => (Tone::Fine, "pending".to_owned(), format!("{title}.")),
+        HealthState::Up | HealthState::Paused => {
+            (Tone::Fine, "all up".to_owned(), all_up(view, &text(&view.search.words)))
+        }
+    }
+}
+
+fn shown_names<'a>(probes: &[&'a Object<Probe>]) -> Vec<&'a str> {
+    probes.iter().map(|probe| probe.metadata.shown_name()).collect()
+}
+
 /// The tone, title and headline without probes and alerts. An SLO on metrics needs no probe.
-fn without_probes(view: &Overview) -> (Tone, String, String) {
+fn without_probes(view: &Overview) -> Banner {
     let all = || view.slos.items.iter().flat_map(Object::with_objectives);
     let unknown = all().filter(|slo| slo.status.budget.unknown || slo.status.stale.is_some());
     let unknown = names(unknown.map(|slo| slo.metadata.name.as_str()));
@@ -216,22 +270,24 @@ fn without_probes(view: &Overview) -> (Tone, String, String) {
 }
 
 fn all_up(view: &Overview, words: &str) -> String {
-    let healthy = view.up();
-    let row = view.table.rows.iter().find(|row| row.state == ProbeState::Up);
+    let healthy = view.table.count(&HealthState::Up);
+    let row = view.table.rows.iter().find(|row| row.state == HealthState::Up);
     let first = view.groups.values().find_map(|group| group.first.first());
     let name = row.map(|row| row.metadata.shown_name()).or(first.map(|(_, name)| name.as_str()));
+    let noun = if healthy < view.total { "active probe" } else { "probe" };
     match (healthy, name) {
         (0, _) => "Every probe is paused.".to_owned(),
         (1, Some(name)) => format!("{} is up.", text(name)),
-        (all, _) if words.is_empty() => format!("All {} are up.", count(all as u64, "probe")),
-        (all, _) => format!("All {} that match “{words}” are up.", count(all as u64, "probe")),
+        (all, _) if words.is_empty() => format!("All {} are up.", count(all as u64, noun)),
+        (all, _) => format!("All {} that match “{words}” are up.", count(all as u64, noun)),
     }
 }
 
 /// The last sentences below the headline: what else is wrong, and how much is fine.
 fn more(site: &Site, view: &Overview, found: &Findings<'_>) -> Markup {
-    let (now, healthy) = (site.now(), view.up());
+    let (now, healthy) = (site.now(), view.table.count(&HealthState::Up));
     let others = found.probes.len() + found.probes_more + found.other_tickets().count();
+    let paused = shown_names(&view.with_state(&HealthState::Paused));
     let total = count(view.total as u64, "probe");
     html! {
         @if site.status.checks.blind > 0 {
@@ -243,7 +299,7 @@ fn more(site: &Site, view: &Overview, found: &Findings<'_>) -> Markup {
                 (count(others as u64, "other problem"))
                 @if others == 1 { " is" } @else { " are" } " not paging. "
             }
-        } @else if view.down > 0 {
+        } @else if found.urgent.is_empty() && view.table.count(&HealthState::Down) > 0 {
             "Nobody was paged. "
         } @else if found.urgent.is_empty() && let Some(newest) = view.incidents.items.first() {
             "The latest incident opened at " (moment(newest.status.opened_at, now)) ". "
@@ -253,8 +309,8 @@ fn more(site: &Site, view: &Overview, found: &Findings<'_>) -> Markup {
             @if healthy == 1 { " is " } @else { " are " }
             @if site.status.checks.blind > 0 { "known to be " } "up. "
         }
-        @if healthy > 0 && !found.paused.is_empty() {
-            "Paused: " (names(found.paused.iter().map(|probe| probe.metadata.shown_name()))) ". "
+        @if healthy > 0 && !paused.is_empty() {
+            "Paused: " (names_of(&paused, view.table.count(&HealthState::Paused))) ". "
         }
         @if found.elsewhere > 0 {
             a href="/" { (count(found.elsewhere as u64, "urgent alert")) } " outside this search."
@@ -281,7 +337,10 @@ pub(crate) fn remarks<'a>(site: &'a Site, view: &Overview) -> Vec<&'a str> {
     };
     let is_shown = |problem: &Problem| {
         view.troubled.iter().any(|probe| names(&problem.probe, &probe.metadata))
-            || view.alerts.items.iter().any(|alert| names(&problem.alert, &alert.metadata))
+            || view.alerts.items.iter().any(|alert| {
+                names(&problem.alert, &alert.metadata)
+                    && (is_open(&alert.status) || alert.status.state != AlertState::Firing)
+            })
     };
     problems.iter().filter(|problem| !is_shown(problem)).map(|p| p.message.as_str()).collect()
 }

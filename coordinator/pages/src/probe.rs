@@ -11,18 +11,20 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use maud::{Markup, html};
 use probity_api::why::{AlertStep, Why};
-use probity_api::{Alert, Check, History, List, Object, Outcome, Probe, Slo, Verdict};
+use probity_api::{
+    Alert, Check, Episode, Health, HealthState, History, List, Object, Outcome, Probe, Slo,
+};
 use probity_proto::alert_source::AlertSource;
 use probity_proto::text::{printable, printable_lines};
 
-use crate::attention::{Handling, is_failing, is_job, pause, place, source};
+use crate::attention::{Handling, is_job, pause, place, source};
 use crate::charts::{seconds, start_of_data};
 use crate::failures::failures;
 use crate::fields::result_area;
 use crate::marks::ticks;
 use crate::outages::for_how_long;
 use crate::probe_editor::ProbeSource;
-use crate::probe_state::ProbeState;
+use crate::probe_state::{badge, recovery};
 use crate::run_chart::{Source, run_chart};
 use crate::runs::{newest_bad, newest_bad_runs};
 use crate::shell::{Head, Section, Site, Tone, document, incident_path, slo_path};
@@ -30,7 +32,7 @@ use crate::slo::outlook;
 use crate::surroundings::Surroundings;
 use crate::times::{Now, ago, moment};
 use crate::why::Steps;
-use crate::words::{between, count, duration, optional, text, thousands};
+use crate::words::{between, capitalized, count, duration, optional, text, thousands};
 
 pub use past::RANGES;
 pub use targets::{TargetUptime, shown_targets};
@@ -51,6 +53,8 @@ pub struct ProbePage {
     /// All active alerts in the probe's namespace. The page picks out the alerts that are about
     /// this probe.
     pub alerts: List<Alert>,
+    /// While the probe is recovering: the newest episodes of its namespace.
+    pub episodes: List<Episode>,
     /// Background on the probe, such as its incidents and recent deployments.
     pub around: Surroundings,
     /// Whether the browser keeps the history charts that it already shows. This is true for most
@@ -102,19 +106,16 @@ impl ProbePage {
         self.own_alerts().map(|alert| &alert.status).max_by_key(|alert| Handling::of(alert).tone())
     }
 
-    fn state(&self) -> ProbeState {
-        let state = ProbeState::of(&self.probe.status);
-        if state == ProbeState::Up && self.own_alerts().any(|alert| is_failing(&alert.status)) {
-            return ProbeState::Degraded;
-        }
-        state
-    }
-
     /// Explains the probe. After a recovery, the result still has the latest failed run.
     fn explain(&self) -> Why {
         let mut active = Vec::from_iter(self.own_alerts());
         active.sort_by_key(|alert| Reverse(Handling::of(&alert.status).tone()));
         let mut alerts = Vec::from_iter(active.into_iter().map(AlertStep::from));
+        if alerts.is_empty() {
+            let mut episodes = self.episodes.items.iter().map(|episode| &episode.status);
+            let latest = episodes.find(|episode| self.concerns(AlertSource::parse(&episode.slo)));
+            alerts.extend(latest.map(AlertStep::from));
+        }
         if alerts.is_empty() {
             alerts.clone_from(&self.slo_rules);
         }
@@ -214,26 +215,31 @@ fn chart(site: &Site, view: &ProbePage) -> Markup {
 }
 
 /// The words beside the badge, such as `for 4 min`.
-fn status_detail(probe: &Probe, state: ProbeState, now: Now<'_>) -> String {
-    let since = probe.since.map(|at| format!("since {}", moment(at, now)));
-    let detail = match state {
-        ProbeState::Down if probe.check_count > 1 => {
-            let down = probe.checks().iter().filter(|check| check.verdict == Verdict::Down);
-            Some(format!("{} of {} targets", down.count(), probe.check_count))
+fn status_detail(probe: &Probe, health: &Health, now: Now<'_>) -> String {
+    let since = health.since.map(|at| format!("since {}", moment(at, now)));
+    let until = health.until.map(|at| format!("until {}", moment(at, now)));
+    let detail = match health.state {
+        HealthState::Down if probe.check_count > 1 => {
+            health.target_count.map(|down| format!("{down} of {} targets", probe.check_count))
         }
-        ProbeState::Down if is_job(probe) => {
-            probe.outage.as_ref().map(|o| format!("since {}", moment(o.started_at, now)))
+        HealthState::Down if is_job(probe) => since,
+        HealthState::Down => {
+            let outage = health.outage.as_ref();
+            outage
+                .map(|outage| format!("{} {}", for_how_long(outage, now), place(health)))
+                .or(since)
         }
-        ProbeState::Down => {
-            probe.outage.as_ref().map(|o| format!("{} {}", for_how_long(o, now), place(probe)))
-        }
-        ProbeState::Degraded => Some(place(probe)),
-        ProbeState::NoData | ProbeState::Pending => None,
-        ProbeState::Up => probe.since.map(|at| format!("for {}", between(at, now))),
-        ProbeState::Paused => pause(probe)
-            .map(|pause| format!("until {}, by {}", moment(pause.end, now), text(&pause.name))),
+        HealthState::Degraded => Some(text(&health.degradation())),
+        HealthState::Recovering => Some(recovery(health, now)),
+        HealthState::NoData | HealthState::Pending | HealthState::Other(_) => since,
+        HealthState::Up => health.since.map(|at| format!("for {}", between(at, now))),
+        HealthState::Maintenance => until,
+        HealthState::Paused => match pause(probe) {
+            Some(pause) => until.map(|until| format!("{until}, by {}", text(&pause.name))),
+            None => until,
+        },
     };
-    detail.or(since).unwrap_or_default()
+    detail.unwrap_or_default()
 }
 
 fn head(site: &Site, view: &ProbePage, began: Timestamp) -> Head {
@@ -241,14 +247,15 @@ fn head(site: &Site, view: &ProbePage, began: Timestamp) -> Head {
     let probe = &view.probe.status;
     let name = printable(view.probe.metadata.shown_name()).into_owned();
     let alert = view.alert().map(Handling::of);
-    let state = view.state();
+    let health = probe.health();
     let mut tone = alert.as_ref().map_or(Tone::Fine, Handling::tone);
-    if state < ProbeState::Pending {
+    if health.state <= HealthState::NoData {
         tone = tone.max(Tone::Finding);
     }
-    let title = format!("{name}: {}", state.label());
+    let title = format!("{name}: {}", health.state.label());
     let mut head = Head::new(Section::Overview, tone, &title, name);
-    head.status = html! { (state.badge()) " " span { (status_detail(probe, state, now)) } };
+    head.status =
+        html! { (badge(&health.state)) " " span { (status_detail(probe, &health, now)) } };
     head.more = html! {
         // A live update keeps the uptime only if its position stays the same.
         span { @if is_job(probe) { (job::schedule(probe, now)) } @else { (schedule(site, view)) } }
@@ -261,7 +268,10 @@ fn head(site: &Site, view: &ProbePage, began: Timestamp) -> Head {
         @if let (Some(why), None) = (&probe.nobody, pause(probe)) {
             " No prober runs it: " (text(why)) "."
         }
-        @if alert.as_ref().is_some_and(Handling::has_recovered) {
+        @if let Some(zones) = health.uncounted() { " " (capitalized(&text(&zones))) "." }
+        @if let (HealthState::Recovering, Some(at)) = (&health.state, health.until) {
+            " Its incident closes at " (moment(at, now)) " at the earliest."
+        } @else if alert.as_ref().is_some_and(Handling::has_recovered) {
             " An alert about its last failure still fires."
         }
         @if view.source == ProbeSource::LostFile { " " b { (view.source.sentence()) } }

@@ -12,7 +12,7 @@ mod truth;
 
 use std::collections::BTreeSet;
 
-use probity_api::List;
+use probity_api::{HealthState, List};
 use serde_json::{Value, json};
 
 use crate::*;
@@ -188,7 +188,7 @@ fn incident_that_no_longer_fires_does_not_claim_an_outage() {
             "cooling down",
             "recovered",
             None,
-            "checkout recovered at 03:06, after failing for 2 min.",
+            "checkout is recovering: no failure since 03:06, after a problem of 2 min.",
         ),
         (
             "resolved",
@@ -255,9 +255,8 @@ fn pages_for(site: Site, change: impl Fn(&mut Value)) -> Vec<(&'static str, Stri
     let first = Overview {
         search: Search { words: text.to_owned(), by: Grouping::Team },
         total: 2,
-        down: 1,
         troubled: vec![of(troubled.clone())],
-        table: samples::table(vec![samples::row(&troubled, ProbeState::Down)]),
+        table: samples::table(vec![samples::row(&troubled, HealthState::Down)]),
         groups: [(text.to_owned(), group)].into(),
         alerts: of(list(&firing)),
         slos: of(list(&budget)),
@@ -270,6 +269,7 @@ fn pages_for(site: Site, change: impl Fn(&mut Value)) -> Vec<(&'static str, Stri
     let one = ProbePage {
         source: ProbeSource::LostFile,
         version: 1,
+        episodes: List::default(),
         keeps_history: false,
         probe: of(troubled.clone()),
         definition: text.to_owned(),

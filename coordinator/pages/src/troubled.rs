@@ -1,26 +1,21 @@
 //! Describes a probe that is not healthy, for the web pages and `probity top`.
 
-use probity_api::{Check, Outcome, Probe, Verdict, Voter};
+use probity_api::{Check, Health, HealthReason, HealthState, Outcome, Probe, Voter};
 
 use crate::attention::{is_job, pause};
-use crate::marks::Mark;
+use crate::probe_state::recovery;
 use crate::runs::{failure, newest_bad};
 use crate::times::{Now, moment};
 use crate::words::{optional, text};
 
-/// Returns the probers of the first target that is down. If no target is down, returns the probers
-/// of the first target.
+/// Returns the probers of the worst target.
 pub(crate) fn failing_check(checks: &[Check]) -> &[Voter] {
-    let down = checks.iter().find(|check| check.verdict == Verdict::Down);
-    down.or(checks.first()).map_or(&[], |check| &check.probers)
+    checks.iter().min_by_key(|check| check.health().state).map_or(&[], |check| &check.probers)
 }
 
-pub(crate) fn state_mark(verdict: &Verdict) -> Mark {
-    match verdict {
-        Verdict::Up => Mark::Up,
-        Verdict::Down => Mark::Down,
-        Verdict::Unknown | Verdict::Other(_) => Mark::Unknown,
-    }
+/// Whether the error of the newest bad run explains why a probe is degraded.
+pub(crate) fn has_error(health: &Health) -> bool {
+    health.reason != Some(HealthReason::SlowRuns)
 }
 
 /// What is wrong with a probe, in a few words.
@@ -34,7 +29,19 @@ pub(crate) fn what(probe: &Probe, now: Now<'_>) -> String {
     if let Some(why) = &probe.nobody {
         return format!("no prober runs it: {}", text(why));
     }
-    match newest_bad(probe.checks()).filter(|_| probe.verdict != Verdict::Unknown) {
+    let health = probe.health();
+    let fails = match health.observed() {
+        HealthState::Recovering => return recovery(&health, now),
+        HealthState::Degraded if !has_error(&health) => return text(&health.degradation()),
+        HealthState::Down | HealthState::Degraded => true,
+        HealthState::NoData
+        | HealthState::Maintenance
+        | HealthState::Pending
+        | HealthState::Up
+        | HealthState::Paused
+        | HealthState::Other(_) => false,
+    };
+    match newest_bad(probe.checks()).filter(|_| fails) {
         Some((_, run)) => {
             let (step, what) = failure(&probe.kind, run);
             format!("{step}: {what}")

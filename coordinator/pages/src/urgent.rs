@@ -1,14 +1,15 @@
 //! The open incidents on the overview, with one line for each. Urgent ones come first.
 
 use maud::{Markup, html};
-use probity_api::Object;
+use probity_api::{Incident, Object};
 
-use crate::attention::{acknowledge_button, source, summary};
+use crate::attention::{Handling, acknowledge_button, incident_subject, source};
 use crate::controls::Permissions;
 use crate::findings::{Condition, Findings, Firing};
 use crate::marks::{Mark, mark};
+use crate::outages::{age, began};
 use crate::shell::incident_path;
-use crate::times::Now;
+use crate::times::{Now, moment};
 use crate::troubled::what;
 use crate::words::{text, thousands};
 
@@ -36,7 +37,9 @@ pub(crate) fn actions(may: &Permissions, firing: &Firing<'_>, is_one_of_several:
 pub(crate) fn open_incidents(now: Now<'_>, found: &Findings<'_>) -> Markup {
     let all = Vec::from_iter(found.urgent.iter().chain(&found.tickets));
     html! {
-        @if !all.is_empty() { section { h2 { "Open incidents" } (table(now, &all)) } }
+        @if !all.is_empty() || !found.closing.is_empty() {
+            section { h2 { "Open incidents" } (table(now, &all, &found.closing)) }
+        }
     }
 }
 
@@ -59,14 +62,38 @@ fn name(firing: &Firing<'_>) -> Markup {
 pub(crate) fn problem(now: Now<'_>, firing: &Firing<'_>) -> String {
     match firing.probe.filter(|_| firing.is_down() && firing.condition() == Condition::Failing) {
         Some(probe) => what(&probe.status, now),
-        None if firing.condition() == Condition::Failing => {
-            text(summary(&firing.alert.status).unwrap_or_default())
-        }
         None => firing.sentence(now),
     }
 }
 
-fn table(now: Now<'_>, incidents: &[&Firing<'_>]) -> Markup {
+/// The row of an incident whose alerts have resolved or cool down.
+fn closing_row(now: Now<'_>, Object { metadata, status, .. }: &Object<Incident>) -> Markup {
+    let lasted = age(status.outage.as_ref(), Some(began(status)), now);
+    html! {
+        tr {
+            td {
+                a href={ "/incidents/" (metadata.namespace) "/" (status.number) } data-row {
+                    (mark(Mark::Past)) (incident_subject(status))
+                }
+                @if metadata.namespace != "default" { " " small { (text(&metadata.namespace)) } }
+            }
+            td {
+                @match status.closes_at {
+                    Some(at) => { "Recovering; closes at " (moment(at, now)) " at the earliest." }
+                    None => "In its recovery period.",
+                }
+            }
+            td.top.nw { (lasted.unwrap_or_default()) }
+            td {
+                @let receivers = Handling::of_incident(status).receivers(now);
+                @for (_, known) in receivers.iter().take(RECEIVERS_MAX) { (known) " " }
+            }
+        }
+    }
+}
+
+fn table(now: Now<'_>, incidents: &[&Firing<'_>], closing: &[&Object<Incident>]) -> Markup {
+    let count = incidents.len() + closing.len();
     html! {
         table.t.many {
             thead { tr {
@@ -88,11 +115,14 @@ fn table(now: Now<'_>, incidents: &[&Firing<'_>]) -> Markup {
                         }
                     }
                 }
+                @for incident in closing.iter().take(ROWS_MAX.saturating_sub(incidents.len())) {
+                    (closing_row(now, incident))
+                }
             }
         }
-        @if incidents.len() > ROWS_MAX {
+        @if count > ROWS_MAX {
             p.note {
-                "And " (thousands((incidents.len() - ROWS_MAX) as u64)) " more. "
+                "And " (thousands((count - ROWS_MAX) as u64)) " more. "
                 a href="/incidents" { "All incidents" }
             }
         }

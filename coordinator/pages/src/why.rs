@@ -34,7 +34,8 @@ impl Steps {
                 Topic::Fact(FactKind::SeenFrom) if site.is_one_host => {}
                 Topic::Fact(_) | Topic::Response => steps.failure.push((topic, lines)),
                 Topic::Runs if lines.is_empty() => {}
-                Topic::Runs
+                Topic::Outage
+                | Topic::Runs
                 | Topic::Threshold
                 | Topic::Alert
                 | Topic::Silences

@@ -4,23 +4,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use jiff::tz::TimeZone;
+use probity_api::HealthState;
 use probity_coordinator_api as api;
 use probity_coordinator_api::zones::names;
 use probity_coordinator_node::dates;
 use probity_coordinator_node::{Live, Node, ProposeError};
-use probity_core::alerting::failure::HasFailure;
 use probity_core::alerting::incidents::{self, Incident};
 use probity_core::alerting::outage::{self, Status};
-use probity_core::alerting::{AlertSource, HasSource, dependents};
-use probity_core::verdict::{self, Finding};
-use probity_core::{State, checks, maintenance, news, resource_key};
+use probity_core::{State, maintenance, news, resource_key};
 use probity_pages::public::{
     News, NewsDesk, NewsEditor, NewsSubject, PlannedWork, PublicStatus, Service, ServiceState,
 };
+use probity_proto::ResourceKind;
 use probity_proto::times::MINUTE_US;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
-use probity_proto::{ResourceKind, key, severity};
 
 use super::config::{Page, StatusPageConfig, probes};
 use super::days;
@@ -30,9 +28,6 @@ use super::days;
 const NEWS_MAX: usize = 50;
 /// Maximum number of maintenance windows on the public status page.
 const PLANNED_MAX: usize = 5;
-/// The page checks which zones cannot reach a target, but only for this many targets of each probe.
-/// The limit keeps the read of the state short.
-const TARGETS_IN_DETAIL: usize = 100;
 
 /// The content of the page, and the settings for serving it.
 pub(crate) struct Reading {
@@ -101,15 +96,14 @@ pub(crate) async fn read(
 /// worst probe. An outage caused by a game day is shown like any other, because users are affected
 /// either way.
 fn service(state: &State, page: &Page, service: &PublicService) -> Service {
-    let mut zones = BTreeSet::new();
-    let target = service.target.as_str();
-    let worst = probes(service).map(|probe| probe_state(state, probe, target, &mut zones)).max();
+    let health = api::health::of_service(state, probes(service), &service.target);
+    let zones = &health.failing_zones;
     // If a broken zone has no public name, name none: users would think an unlisted zone works.
     let regions: Option<BTreeSet<_>> = zones.iter().map(|zone| region(state, page, zone)).collect();
     Service {
         name: service.name.clone(),
         section: service.section.clone(),
-        state: worst.unwrap_or(ServiceState::Unknown),
+        state: public_word(&health.state),
         when_down: service.when_down.clone(),
         regions: regions.into_iter().flatten().cloned().collect(),
         is_regional: !zones.is_empty(),
@@ -125,15 +119,14 @@ fn region<'a>(state: &State, page: &'a Page, zone: &str) -> Option<&'a String> {
     })
 }
 
-/// The checks of a probe, or that of one target.
-fn shown_checks<'a>(
-    state: &'a State,
-    namespace: &str,
-    probe: &str,
-    target: &'a str,
-) -> impl Iterator<Item = &'a CheckRecord> + use<'a> {
-    let all = checks::records_of_probe(state, namespace, probe);
-    all.filter(move |check| target.is_empty() || check.target_key == target)
+fn public_word(state: &HealthState) -> ServiceState {
+    match state {
+        HealthState::Up | HealthState::Recovering => ServiceState::Working,
+        HealthState::Maintenance | HealthState::Paused => ServiceState::Maintenance,
+        HealthState::NoData | HealthState::Pending | HealthState::Other(_) => ServiceState::Unknown,
+        HealthState::Degraded => ServiceState::Partly,
+        HealthState::Down => ServiceState::Down,
+    }
 }
 
 fn is_over(status: Status) -> bool {
@@ -159,68 +152,6 @@ fn failing_probes<'a>(state: &'a State, incident: &Incident<'a>) -> BTreeSet<Opt
         has_consequences || outage::of(state, e).is_none_or(|outage| !is_over(outage.status))
     };
     incident.own().filter(fails).map(|episode| news::probe_of(state, episode)).collect()
-}
-
-/// Whether an episode is an urgent alert about bad or slow runs, and its outage is not over.
-fn pages_now(episode: &EpisodeRecord) -> bool {
-    episode.is_ongoing() && episode.outage.is_some() && severity::is_urgent(episode.severity_text())
-}
-
-/// Returns a probe's status for the status page, such as working or down.
-///
-/// With any verdict, a target can fail in only some zones. This function adds those zones to
-/// `broken`. It looks for them only in the first `TARGETS_IN_DETAIL` targets.
-fn probe_state(
-    state: &State,
-    probe: (&str, &str),
-    target: &str,
-    broken: &mut BTreeSet<String>,
-) -> ServiceState {
-    let (namespace, name) = probe;
-    let (mut up, mut down, mut is_cut_off) = (0, 0, false);
-    for (i, check) in shown_checks(state, namespace, name, target).enumerate() {
-        let verdict = api::shown_verdict(state, check);
-        if i < TARGETS_IN_DETAIL
-            && verdict == Verdict::Down
-            && let Some(zones) = names::of_regional_outage(state, check)
-        {
-            up += 1;
-            is_cut_off = true;
-            broken.extend(zones);
-            continue;
-        }
-        up += usize::from(verdict == Verdict::Up);
-        down += usize::from(verdict == Verdict::Down);
-        if i >= TARGETS_IN_DETAIL || check.verdict() == Verdict::Down {
-            continue;
-        }
-        for finding in verdict::findings(state, &check.check) {
-            if let Finding::PathBroken { zones, probers } = finding {
-                is_cut_off = true;
-                broken.extend(names::failing_pools(state, check, &probers).unwrap_or(zones));
-            }
-        }
-    }
-    let resource = state.resources.get(&resource_key(ResourceKind::Probe.name(), namespace, name));
-    let windows = maintenance::all_running(state).filter(|window| window.namespace == namespace);
-    let is_planned = windows
-        .filter_map(|window| window.spec.as_ref().zip(resource))
-        .any(|(spec, probe)| maintenance::selects_target(spec, probe, target));
-    let mut episodes = state.episodes.prefix(&key::prefix(&[namespace]));
-    let is_own = |episode: &EpisodeRecord| match target {
-        "" => news::probe_of(state, episode) == Some(name),
-        target => episode.source() == AlertSource::Probe { probe: name, target },
-    };
-    let pages = episodes.any(|episode| pages_now(episode) && is_own(episode));
-    match (up, down) {
-        (1.., 0) if !is_cut_off && !pages => ServiceState::Working,
-        _ if is_planned || dependents::is_covered(state, namespace, name) => {
-            ServiceState::Maintenance
-        }
-        (0, 0) if !is_cut_off => ServiceState::Unknown,
-        (0, 1..) => ServiceState::Down,
-        _ => ServiceState::Partly,
-    }
 }
 
 fn planned_work(

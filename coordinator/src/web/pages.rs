@@ -6,14 +6,12 @@ use axum::extract::{Path, Query};
 use axum::routing::get;
 use jiff::Timestamp;
 use probity_api::why::AlertStep;
-use probity_api::{Object, Probe, Slo, SloUnit};
+use probity_api::{HealthState, Object, Probe, Slo, SloUnit};
 use probity_coordinator_api as api;
 use probity_coordinator_api::history::Period;
 use probity_coordinator_api::slos::compliance::{self, Asked};
 use probity_core::checks::records_of_probe;
-use probity_pages::{
-    FEW_PROBES, Grouping, Incident, Link, Overview, ProbePage, ProbeState, Search, SloPage,
-};
+use probity_pages::{FEW_PROBES, Grouping, Incident, Link, Overview, ProbePage, Search, SloPage};
 use serde::Deserialize;
 
 use super::past::{BUCKET_S, HOUR_S, LIVE_RANGE_MAX_S, RangeQuery, period_between};
@@ -72,7 +70,7 @@ page!(overview(reader, Query(asked) => Query<SearchQuery>) {
         // A probe that was deleted meanwhile is left out.
         troubled.extend(reader.one(namespace, name, query).await.ok());
     }
-    let api::Wall { total, down, troubled_more, groups, ranked, .. } = found;
+    let api::Wall { total, troubled_more, groups, ranked, .. } = found;
     let mut changes = reader.list("limit=50").await?;
     let scope = reader.scope.clone();
     let edits = reader.shared.node.query(move |state, _| api::probe_edits(state, &scope));
@@ -80,7 +78,6 @@ page!(overview(reader, Query(asked) => Query<SearchQuery>) {
     let mut view = Overview {
         search,
         total,
-        down,
         troubled,
         troubled_more,
         groups,
@@ -92,8 +89,8 @@ page!(overview(reader, Query(asked) => Query<SearchQuery>) {
         maintenances: reader.list("").await?,
         ..Overview::default()
     };
-    let status = ProbeState::parse(&asked.status);
-    let query = api::RowQuery { status, page: asked.page, alerting: view.alerting_probes() };
+    let status = probity_pages::parse_status(&asked.status);
+    let query = api::RowQuery { status, page: asked.page };
     let slot = api::slot(&reader.scope).await?;
     view.table = api::probe_list(&reader.shared.node, ranked, query).await?;
     drop(slot);
@@ -154,6 +151,9 @@ page!(probe(
         zoom: asked.zoom(),
         ..ProbePage::default()
     };
+    if view.probe.status.health().state == HealthState::Recovering {
+        view.episodes = reader.shared_list(&format!("namespace={namespace}&limit=100")).await?;
+    }
     view.slo_rules = read_slo_rules(&reader, &view).await;
     let mut began = Timestamp::UNIX_EPOCH;
     if !view.keeps_history {

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::evidence::{EpisodeEvent, Explanation, Outage, Source};
 use crate::objects::Labels;
 use crate::time::{OptionalTime, Time};
+use crate::triggers::AlertTrigger;
 use crate::words::words;
 
 /// The status of an alert. Its name is `SLO/RULE`, or `probe:PROBE/TARGET/RULE` for an alert on a
@@ -40,6 +41,9 @@ pub struct Alert {
     /// The texts of the episode's notifications.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub annotations: Option<Labels>,
+    /// What made the alert fire, if it is an alert of a probe or an SLO.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trigger: Option<AlertTrigger>,
     /// The outage, if the alert is about bad or slow runs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub outage: Option<Outage>,
@@ -117,6 +121,9 @@ pub struct Episode {
     pub labels: Labels,
     /// The texts of the notifications.
     pub annotations: Labels,
+    /// What made the alert fire, if it is an alert of a probe or an SLO.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trigger: Option<AlertTrigger>,
     /// The outage, if the alert is about bad or slow runs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub outage: Option<Outage>,
@@ -191,6 +198,12 @@ pub struct Delivery {
     pub last_error: Option<String>,
     /// Whether the notification is suppressed.
     pub suppressed: bool,
+    /// Why the alert has not been sent to this receiver, or will never be.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unsent_because: Option<String>,
+    /// While the runs are good again: the earliest time at which the receiver gets the resolve.
+    #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
+    pub resolves_at: Option<Timestamp>,
     /// The route that groups this notification with others, if one does.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub grouped_by: Option<String>,

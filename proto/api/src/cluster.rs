@@ -74,6 +74,10 @@ pub struct Status {
     /// limit, with the lines to add. Only the files of the responding member count.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub secret_warnings: Vec<String>,
+    /// Sentences about at most 20 checks that are degraded or recovering, or that fail in a zone
+    /// that does not count. They are not problems of the cluster.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub check_notes: Vec<String>,
     /// A sentence about the probes that have no alert for an outage.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unnotified_probes: Option<String>,
@@ -171,6 +175,10 @@ pub struct CheckCounts {
     /// The checks that a maintenance window pauses.
     #[serde(default)]
     pub paused: usize,
+    /// The checks that are not down, but fail or are slow in some runs or zones. This includes
+    /// zones that do not count. These checks count as `up` or `unknown` too.
+    #[serde(default)]
+    pub partly_failing: usize,
     /// The checks whose probers are all silent or sick. They count as `unknown` too.
     #[serde(default)]
     pub blind: usize,

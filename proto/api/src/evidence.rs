@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::looks::SecondLook;
 use crate::time::{OptionalTime, Time};
+use crate::triggers::AlertTrigger;
 use crate::words::words;
 
 /// What an alert is about.
@@ -92,6 +93,32 @@ pub struct Outage {
     /// Their good runs after the last bad one.
     #[serde(default)]
     pub good_runs_since: u64,
+}
+
+impl Outage {
+    /// Whether the runs are good again.
+    pub fn is_over(&self) -> bool {
+        matches!(self.state, OutageState::Recovered | OutageState::Ended)
+    }
+
+    /// Qualifies `span`, the time from `started_at` to `ended_at`: `at least 6 min, on and off`.
+    pub fn describe_length(&self, span: &str) -> String {
+        let least = if self.end_unseen { "at least " } else { "" };
+        let pauses = if self.relapses > 0 { ", on and off" } else { "" };
+        format!("{least}{span}{pauses}")
+    }
+
+    /// The runs of that time, such as `8 of 13 runs failed`. `None` if they were not counted.
+    pub fn describe_runs(&self, trigger: Option<&AlertTrigger>) -> Option<String> {
+        let is_slow = trigger.is_some_and(AlertTrigger::is_slow);
+        let (one, many) = if is_slow { ("was slow", "were slow") } else { ("failed", "failed") };
+        match (self.bad_runs, self.good_runs) {
+            (0, _) => None,
+            (1, 0) => Some(format!("1 run {one}")),
+            (bad, 0) => Some(format!("{bad} runs {many}")),
+            (bad, good) => Some(format!("{bad} of {} runs {many}", bad + good)),
+        }
+    }
 }
 
 words! {

@@ -47,6 +47,9 @@ pub struct Incident {
     /// When the incident closed, some minutes after the repair. A burn alert can fire for longer.
     #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
     pub resolved_at: Option<Timestamp>,
+    /// While the runs are good again: the earliest time at which the incident closes.
+    #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
+    pub closes_at: Option<Timestamp>,
     /// Present if a user is handling the incident, or was when it resolved.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub acknowledged: Option<Acknowledged>,

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::alerts::AlertReach;
 use crate::evidence::Outage;
+use crate::health::Health;
 use crate::objects::{Document, Object};
 use crate::runs::{Outcome, Outcomes, Run};
 use crate::slos::RunningMaintenance;
@@ -23,6 +24,9 @@ pub struct Probe {
     pub kind: String,
     /// The target, such as a URL, or `N targets` if there are several.
     pub target: String,
+    /// The status that pages and commands show. Absent before release 0.7.0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub health: Option<Health>,
     /// The worst verdict among the checks.
     pub verdict: Verdict,
     /// When that verdict began.
@@ -76,13 +80,6 @@ impl Probe {
     /// The checks. Empty if the request had `checks=false`.
     pub fn checks(&self) -> &[Check] {
         self.checks.as_deref().unwrap_or_default()
-    }
-
-    /// Returns the probers that have a broken network path to a target. They vote "down" while
-    /// other probers can reach that target.
-    pub fn cut_off(&self) -> impl Iterator<Item = &Voter> {
-        let broken = self.checks().iter().filter(|check| check.has_broken_path());
-        broken.flat_map(|check| &check.probers).filter(|voter| voter.voice == Verdict::Down)
     }
 }
 
@@ -230,6 +227,9 @@ pub struct Check {
     pub check: String,
     /// The target, such as a URL.
     pub target: String,
+    /// The status that pages and commands show. Absent before release 0.7.0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub health: Option<Health>,
     /// The votes of all probers combined.
     pub verdict: Verdict,
     /// When the verdict began.
@@ -297,11 +297,6 @@ impl Check {
     pub fn failing_periods(&self) -> &[FailingPeriod] {
         let periods = self.evaluation.as_ref().and_then(|found| found.failing_periods.as_deref());
         periods.unwrap_or_default()
-    }
-
-    /// Whether some probers cannot reach the target, although others can.
-    pub fn has_broken_path(&self) -> bool {
-        self.findings.iter().any(|finding| finding.what == FindingKind::PathBroken)
     }
 }
 
@@ -381,7 +376,10 @@ pub struct Overview {
     pub total: usize,
     /// How many of them are down.
     pub down: usize,
-    /// Up to 20 probes that are not up, or that some probers cannot reach. The worst come first.
+    /// How many of them have each value of `health.state`. Absent before release 0.7.0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub states: Option<BTreeMap<String, usize>>,
+    /// Up to 20 probes whose status is not `up`. The worst come first.
     pub troubled: Vec<TroubledProbe>,
     /// The number of additional probes with problems.
     pub troubled_more: usize,
@@ -389,7 +387,7 @@ pub struct Overview {
     pub groups: Vec<ProbeGroup>,
 }
 
-/// A probe that is not up, or that some probers cannot reach.
+/// A probe whose status is not `up`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct TroubledProbe {
     /// The namespace of the probe.

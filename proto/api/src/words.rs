@@ -12,7 +12,7 @@ macro_rules! words {
         $($(#[doc = $meaning:literal])+ $variant:ident = $word:literal,)+
     }) => {
         $(#[doc = $doc])+
-        #[derive(Debug, Clone, PartialEq, Eq)]
+        #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
         pub enum $name {
             $($(#[doc = $meaning])+ $variant,)+
             /// The word of another release.

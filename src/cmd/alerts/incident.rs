@@ -12,7 +12,7 @@ use crate::client::api::{Api, parse, print_answer, request_id};
 use crate::client::kind::Kind;
 use crate::cmd::resources::get;
 use crate::cmd::shared::why;
-use crate::render::alert_cells::{held_by, outage_length};
+use crate::render::alert_cells::{held_by, outage_length, outage_span};
 use crate::render::cells::{ago, cell, date_time, joined};
 use crate::render::output::{Column, Line, Table, print_result};
 use crate::{Fail, Outcome};
@@ -115,7 +115,10 @@ fn after_ack(asked: &AcknowledgeAlertRequest, incident: &Object<Incident>) -> St
 fn period(outage: &Outage) -> String {
     let (start, length) = (date_time(outage.started_at), outage_length(outage));
     match outage.state {
-        OutageState::Failing => format!("since {start}, {length} so far"),
+        OutageState::Failing => {
+            let so_far = format!("{} so far", outage_span(outage));
+            format!("since {start}, {}", outage.describe_length(&so_far))
+        }
         OutageState::Recovered | OutageState::Ended => format!("from {start}, {length}"),
         OutageState::Unknown if outage.recovered_at.is_some() => {
             format!("from {start}, {length}; newer data is missing")
@@ -134,7 +137,12 @@ pub(crate) async fn describe(
     let (status, namespace) = (&incident.status, &incident.metadata.namespace);
     let number = status.number;
     let mut facts = vec![format!("state: {}, severity {}", status.state, status.severity)];
-    facts.extend(status.outage.iter().map(|whole| format!("outage: {}", period(whole))));
+    facts.extend(status.closes_at.map(|at| format!("closes: {} at the earliest", date_time(at))));
+    if let Some(whole) = &status.outage {
+        let trigger = status.alerts.first().and_then(|lead| lead.status.trigger.as_ref());
+        let runs = whole.describe_runs(trigger).map(|runs| format!("; {runs}"));
+        facts.push(format!("outage: {}{}", period(whole), runs.unwrap_or_default()));
+    }
     facts.extend(status.probe_outages.iter().map(|(of, own)| format!("  {of}: {}", period(own))));
     match &status.acknowledged {
         Some(a) => facts.push(format!("acknowledged: by {}, {}", a.by, ago(a.at))),
@@ -150,7 +158,7 @@ pub(crate) async fn describe(
     lines.extend(facts.into_iter().map(|fact| Line::from(fact).indented()));
     lines.push(Line::default());
     if let Some(block) = why::of_incident(api, status).await? {
-        lines.extend(why::lines(&block));
+        lines.extend(why::lines_without_outage(&block));
         lines.push(Line::default());
     }
     lines.extend(Table::of(ALERT_COLUMNS, &status.alerts).lines().into_iter().map(Line::trimmed));

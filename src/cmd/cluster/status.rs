@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use probity_api::{
-    AlertCounts, Answer, CheckCounts, Member, ProberCounts, Runs, SpanExport, Status,
+    AlertCounts, Answer, CheckCounts, Member, ProberCounts, Runs, SpanExport, Status, ZoneCondition,
 };
 
 use crate::Outcome;
@@ -34,7 +34,13 @@ fn lines(Answer { as_of, body: status }: &Answer<Status>) -> Vec<Line> {
     lines.extend(Table::of(MEMBER_COLUMNS, &status.members).lines());
     lines.push(Line::default());
     let age = duration(as_of.age_seconds);
-    if status.degraded.is_empty() && status.checks.unknown > 0 {
+    // A coordinator of 0.6.0 lacks the count.
+    let fails_partly = status.checks.partly_failing > 0
+        || status.zone_gaps.iter().any(|gap| gap.condition == ZoneCondition::NeverWorked);
+    if status.degraded.is_empty() && fails_partly {
+        let text = "not degraded, but some checks fail in some runs or zones";
+        lines.push(format!("{text}, as of {age} ago").into());
+    } else if status.degraded.is_empty() && status.checks.unknown > 0 {
         lines
             .push(format!("not degraded, but some checks have no verdict, as of {age} ago").into());
     } else if status.degraded.is_empty() && status.unnotified_probes.is_some() {
@@ -83,6 +89,7 @@ fn summary(status: &Status) -> Vec<Line> {
         let (namespace, by, left) = (&muted.namespace, &muted.what, remaining(muted.until));
         lines.push(format!("muted     {of} in {namespace}, by {by} (ends in {left})").into());
     }
+    lines.extend(status.check_notes.iter().map(|note| format!("note      {note}").into()));
     // The other gaps are listed as problems.
     for gap in status.zone_gaps.iter().filter(|gap| !gap.counts) {
         lines.push(format!("note      {}", gap.message).into());

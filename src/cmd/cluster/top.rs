@@ -62,7 +62,6 @@ async fn read(api: &mut Api, words: &str) -> Result<Vec<Line>, Fail> {
     let wall: wire::Overview = parse(&api.page(&path(words)).await?)?;
     let mut view = Overview {
         total: wall.total,
-        down: wall.down,
         troubled_more: wall.troubled_more,
         alerts: parse(&api.page("/api/v1/alerts?limit=1000").await?)?,
         slos: parse(&api.page("/api/v1/slos?limit=1000").await?)?,
@@ -76,8 +75,8 @@ async fn read(api: &mut Api, words: &str) -> Result<Vec<Line>, Fail> {
         Err(_) => {}
     }
     words.clone_into(&mut view.search.words);
-    for TroubledProbe { namespace, name, checks } in wall.troubled {
-        let checks = checks <= TARGETS_IN_DETAIL;
+    for TroubledProbe { namespace, name, checks } in &wall.troubled {
+        let checks = *checks <= TARGETS_IN_DETAIL;
         let path = format!("/api/v1/probes/{namespace}/{name}?checks={checks}&limit=1");
         match api.page(&path).await {
             Ok(probe) => view.troubled.push(parse(&probe)?),
@@ -86,6 +85,7 @@ async fn read(api: &mut Api, words: &str) -> Result<Vec<Line>, Fail> {
             Err(_) => {}
         }
     }
+    view.table.counts = wall.count_states(view.troubled.iter().map(|probe| &probe.status));
     for ProbeGroup { name, count, first } in wall.groups {
         view.groups.insert(name, Group { count, first, ..Group::default() });
     }

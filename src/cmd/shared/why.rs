@@ -106,8 +106,20 @@ async fn read_runs(
 /// The headline, and the rows below it.
 pub(crate) fn lines(why: &Why) -> Vec<Line> {
     let now = Timestamp::now();
-    let mut lines = vec![Line::from(why.headline(now))];
-    for row in why.rows(now) {
+    format_rows(why.headline(now), why.rows(now))
+}
+
+/// Like [`lines`], below a text that has the outage already.
+pub(crate) fn lines_without_outage(why: &Why) -> Vec<Line> {
+    let now = Timestamp::now();
+    let mut rows = why.rows(now);
+    rows.retain(|row| !matches!(row, Row::Text(Topic::Outage, _)));
+    format_rows(why.headline(now), rows)
+}
+
+fn format_rows(headline: String, rows: Vec<Row>) -> Vec<Line> {
+    let mut lines = vec![Line::from(headline)];
+    for row in rows {
         let (topic, texts) = match row {
             Row::Text(topic, text) => (topic, Vec::from_iter(text.lines().map(str::to_owned))),
             Row::Runs(strips) => (Topic::Runs, draw(&strips)),

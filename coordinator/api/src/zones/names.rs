@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 
 use probity_core::State;
-use probity_core::checks::zones::view::{self, Condition, ZoneView};
-use probity_proto::v1::{CheckRecord, ProberRecord, Reason};
+use probity_core::checks::zones::view::{self, ZoneView};
+use probity_proto::v1::{CheckRecord, ProberRecord};
 use probity_proto::zone;
 
 pub(crate) fn label(prober: &ProberRecord) -> &str {
@@ -41,14 +41,4 @@ pub fn failing_pools(
 fn failing(zones: &[ZoneView<'_>]) -> Vec<String> {
     let failing = zones.iter().filter(|zone| zone.counts && zone.failing_since_us.is_some());
     failing.map(|zone| zone.zone.to_owned()).collect()
-}
-
-/// The zones in which a check fails, if it has worked in another one since they began to.
-pub fn of_regional_outage(state: &State, check: &CheckRecord) -> Option<Vec<String>> {
-    let mut zones = view::of_check(state, check);
-    zones.retain(|zone| zone.counts);
-    let began_us = zones.iter().filter_map(|zone| zone.failing_since_us).max()?;
-    let mut runs = zones.iter().filter(|z| z.condition == Condition::Up).filter_map(|z| z.newest);
-    runs.find(|run| run.last_reason() == Reason::Good && run.last_at_us > began_us)?;
-    Some(failing(&zones))
 }

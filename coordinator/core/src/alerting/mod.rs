@@ -56,7 +56,7 @@ pub use forecast::unnotified::{ADD_ALERT, Unnotified, is_standby, is_unnotified}
 pub use forecast::{forwarding, matchable, reach};
 pub use incidents::news;
 pub use muting::{dependents, holds, hours, silences, stop};
-pub use outages::outage;
+pub use outages::{open, outage};
 pub use outbox::{senders, stage, undelivered};
 pub use recipients::{routes, urgent};
 

@@ -67,4 +67,6 @@ rules! {
     /// A check runs on one prober of each node of Kubernetes, and pods that a rollout has replaced
     /// pass the records of their zone on.
     Pods = 7;
+    /// A `downFor` alert stores whether recurring failures fired it. No decision reads that.
+    FiringCause = 7;
 }

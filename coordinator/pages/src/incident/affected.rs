@@ -34,7 +34,8 @@ pub(super) fn affected(all: &[Affected], left_out: usize) -> Markup {
 fn row(one: &Affected) -> Markup {
     let (shape, state) = match one.episode.outage.as_ref().map(|outage| &outage.state) {
         Some(OutageState::Failing) => (Mark::Down, "failing"),
-        Some(OutageState::Recovered | OutageState::Ended) => (Mark::Past, "recovered"),
+        Some(OutageState::Recovered) => (Mark::Past, "recovering"),
+        Some(OutageState::Ended) => (Mark::Past, "recovered"),
         Some(OutageState::Unknown | OutageState::Other(_)) => (Mark::Unknown, "no data"),
         None if one.episode.resolved_at.is_some() => (Mark::Past, "resolved"),
         None => (Mark::Soon, "firing"),

@@ -1,11 +1,12 @@
 //! The head of an incident's page: what is true now, since when, and who takes care.
 
 use maud::{Markup, html};
-use probity_api::{AlertState, Verdict};
+use probity_api::{AlertState, HealthState};
 
 use super::view::Incident;
 use crate::attention::{Handling, incident_subject, outage};
 use crate::outages::{aftermath, length};
+use crate::probe_state::recovery;
 use crate::runs::{failure, newest_bad};
 use crate::shell::{Head, Section};
 use crate::times::{Now, dated_clock, moment};
@@ -25,13 +26,21 @@ pub(super) fn head(view: &Incident, handling: &Handling<'_>, now: Now<'_>) -> He
     };
     let own = own.or(episode.outage.as_ref());
     let after = own.and_then(|outage| aftermath(&about, outage, now));
-    let down = view.probe.as_ref().filter(|probe| {
-        view.outage().is_some() && after.is_none() && probe.status.verdict == Verdict::Down
-    });
+    // The status of the probe describes the incident only while that is about its current runs.
+    let is_current = own.is_some() && after.is_none();
+    let health = view.probe.as_ref().filter(|_| is_current).map(|probe| probe.status.health());
+    let health = health.unwrap_or_default();
+    let down = view.probe.as_ref().filter(|_| *health.observed() == HealthState::Down);
     let summary = text(episode.annotations.get("summary").unwrap_or(&incident.headline));
     let sentence = match (after, down) {
         (Some(after), _) => after,
         (None, Some(probe)) => outage(probe, now),
+        (None, None) if *health.observed() == HealthState::Degraded => {
+            format!("{about} is degraded: {}.", text(&health.degradation()))
+        }
+        (None, None) if health.state == HealthState::Recovering => {
+            format!("{about} is recovering: {}.", recovery(&health, now))
+        }
         (None, None) if incident.state == AlertState::CoolingDown => {
             format!("The alert about {about} is cooling down.")
         }
@@ -42,7 +51,7 @@ pub(super) fn head(view: &Incident, handling: &Handling<'_>, now: Now<'_>) -> He
     head.more = html! {
         @if let Some(probe) = down && let Some((_, run)) = newest_bad(view.checks(&probe.status)) {
             @let (step, what) = failure(&probe.status.kind, run);
-            @let began = probe.status.outage.as_ref().map_or(view.began(), |o| o.started_at);
+            @let began = health.since.unwrap_or(view.began());
             // The error can have changed since the outage began.
             (step) " " (what) " now; failing since " (dated_clock(began, now))
             @if let Some(change) = view.around.change_before(began) {
@@ -50,7 +59,7 @@ pub(super) fn head(view: &Incident, handling: &Handling<'_>, now: Now<'_>) -> He
             }
             ". "
             // The probe worked in between, or another probe failed first.
-            @if let Some(whole) = view.outage().filter(|o| is_much_earlier(o.started_at, began)) {
+            @if let Some(whole) = view.outage().filter(|whole| is_longer(whole, began)) {
                 "The incident has lasted " (length(whole)) ". "
             }
         } @else { (state(incident, handling, now)) " " }
@@ -65,8 +74,9 @@ pub(super) fn head(view: &Incident, handling: &Handling<'_>, now: Now<'_>) -> He
     head
 }
 
-fn is_much_earlier(one: jiff::Timestamp, other: jiff::Timestamp) -> bool {
-    other.duration_since(one).as_secs() >= 60
+/// Whether the outage of the incident is more than the failure that began at `began`.
+fn is_longer(whole: &probity_api::Outage, began: jiff::Timestamp) -> bool {
+    whole.relapses > 0 || began.duration_since(whole.started_at).as_secs() >= 60
 }
 
 /// Says when the first alert fired, and whether an alert still fires.
@@ -74,6 +84,10 @@ fn state(incident: &probity_api::Incident, handling: &Handling<'_>, now: Now<'_>
     let fired = moment(incident.opened_at, now);
     match incident.resolved_at {
         Some(at) => html! { "It opened at " (fired) " and was resolved at " (moment(at, now)) "." },
+        None if incident.closes_at.is_some() => html! {
+            "It opened at " (fired) ", and closes at "
+            (moment(incident.closes_at.unwrap_or_default(), now)) " at the earliest."
+        },
         None if handling.has_recovered() => {
             html! { "An alert fires until the failures have left its window." }
         }

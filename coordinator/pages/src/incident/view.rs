@@ -5,7 +5,7 @@ use probity_api::{Check, Episode, History, Object, Outage, Probe, Slo};
 use probity_proto::alert_source::AlertSource;
 use probity_proto::check::CheckName;
 
-use crate::outages::{began, is_over};
+use crate::outages::began;
 use crate::surroundings::{Spending, Surroundings};
 
 /// What the page of an incident shows.
@@ -61,7 +61,7 @@ impl Incident {
     /// The start and the end of an incident whose problem is over.
     pub fn past(incident: &probity_api::Incident) -> Option<(Timestamp, Timestamp)> {
         match &incident.outage {
-            Some(outage) => is_over(outage).then_some((outage.started_at, outage.ended_at)),
+            Some(outage) => outage.is_over().then_some((outage.started_at, outage.ended_at)),
             None => Some((incident.opened_at, incident.resolved_at?)),
         }
     }

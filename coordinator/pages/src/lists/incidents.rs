@@ -19,7 +19,7 @@ type Part = (&'static str, Mark);
 const ALARM: Part = ("Unacknowledged", Mark::Down);
 const TAKEN: Part = ("In progress", Mark::Down);
 const TICKET: Part = ("Not paging", Mark::Soon);
-const RECOVERED: Part = ("Recovered, alert still firing", Mark::Past);
+const RECOVERED: Part = ("Recovering, alert still firing", Mark::Past);
 const COOLING: Part = ("Recovery period", Mark::Soon);
 const RESOLVED: Part = ("Resolved", Mark::Past);
 

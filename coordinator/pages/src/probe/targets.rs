@@ -3,13 +3,12 @@
 use std::collections::BTreeMap;
 
 use maud::{Markup, html};
-use probity_api::{Check, Probe, Verdict};
+use probity_api::{Check, HealthReason, HealthState, Probe};
 
 use crate::marks::{Mark, mark};
-use crate::outages::age;
+use crate::outages::state_age;
 use crate::runs::{newest_bad, reach};
 use crate::times::Now;
-use crate::troubled::state_mark;
 use crate::words::{optional, percent, text, thousands};
 
 const SHOWN: usize = 100;
@@ -28,7 +27,7 @@ pub struct TargetUptime {
 /// The targets in the table. Those that are not up come first.
 pub fn shown_targets(probe: &Probe) -> Vec<&Check> {
     let mut checks: Vec<&Check> = probe.checks().iter().collect();
-    checks.sort_by_key(|check| check.verdict == Verdict::Up);
+    checks.sort_by_cached_key(|check| check.health().state);
     checks.truncate(SHOWN);
     checks
 }
@@ -73,7 +72,7 @@ fn row(kind: &str, check: &Check, uptime: Option<&TargetUptime>, now: Now<'_>) -
     html! {
         tr {
             td { (mark(check_mark(check))) (text(&check.target)) }
-            td.nw { (optional(&age(check.outage.as_ref(), check.since, now))) }
+            td.nw { (optional(&state_age(&check.health(), now))) }
             @for (id, label, share) in [("day", "24 h", day), ("month", "30 days", month)] {
                 td.nw id={ (id) "/" (check.check) } data-l=(label) data-keep[uptime.is_none()] {
                     (share.map_or("–".to_owned(), percent))
@@ -90,8 +89,14 @@ fn row(kind: &str, check: &Check, uptime: Option<&TargetUptime>, now: Now<'_>) -
 }
 
 fn check_mark(check: &Check) -> Mark {
-    match check.has_broken_path() {
-        true => Mark::Path,
-        false => state_mark(&check.verdict),
+    let health = check.health();
+    match health.state {
+        HealthState::Down => Mark::Down,
+        HealthState::Degraded if health.reason == Some(HealthReason::BrokenPath) => Mark::Path,
+        HealthState::Degraded => Mark::Degraded,
+        HealthState::Recovering => Mark::Recovering,
+        HealthState::Up => Mark::Up,
+        HealthState::Maintenance | HealthState::Paused => Mark::Maintenance,
+        HealthState::NoData | HealthState::Pending | HealthState::Other(_) => Mark::Unknown,
     }
 }

@@ -2,10 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use jiff::Timestamp;
-use probity_api::{Check, Metadata};
-
-use crate::probe_state::ProbeState;
+use probity_api::{Check, HealthState, Metadata};
 
 /// How many rows a page of the table has. Each row reads the series of its probers.
 pub const PROBES_PER_PAGE: usize = 50;
@@ -14,15 +11,23 @@ pub const PROBES_PER_PAGE: usize = 50;
 #[derive(Debug, Clone, Default)]
 pub struct ProbeTable {
     /// The only status that the viewer wants to see.
-    pub status: Option<ProbeState>,
+    pub status: Option<HealthState>,
     /// The number of the page, from 1.
     pub page: usize,
     /// The number of pages.
     pub pages: usize,
     /// How many matching probes have each status, on all pages and regardless of `status`.
-    pub counts: BTreeMap<ProbeState, usize>,
+    /// The banner shows the same numbers.
+    pub counts: BTreeMap<HealthState, usize>,
     /// The probes of this page, worst first.
     pub rows: Vec<ProbeRow>,
+}
+
+impl ProbeTable {
+    /// How many matching probes have this status.
+    pub(crate) fn count(&self, state: &HealthState) -> usize {
+        self.counts.get(state).copied().unwrap_or(0)
+    }
 }
 
 /// One probe in the table.
@@ -31,7 +36,7 @@ pub struct ProbeRow {
     /// The probe's names.
     pub metadata: Metadata,
     /// Its status.
-    pub state: ProbeState,
+    pub state: HealthState,
     /// `http`, `tcp` and so on.
     pub kind: &'static str,
     /// How many targets it has.
@@ -42,8 +47,6 @@ pub struct ProbeRow {
     pub check: Check,
     /// The time between two runs.
     pub interval_seconds: f64,
-    /// The end of its pause.
-    pub paused_until: Option<Timestamp>,
     /// Why a job cannot be monitored.
     pub problem: Option<String>,
     /// The uptime in the last 30 days, if it is known.

@@ -5,11 +5,10 @@ use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 use maud::{Markup, html};
-use probity_api::{FailingPeriod, RunOrigin, RunOutcome};
+use probity_api::{FailingPeriod, HealthState, RunOrigin, RunOutcome};
 
 use super::model::ProbeRow;
 use crate::charts::{Level, Plot, Shown, Tally, seconds};
-use crate::probe_state::ProbeState;
 
 const ROUNDS: usize = 40;
 /// The distance between two bars, in pixels.
@@ -23,7 +22,7 @@ pub(super) fn collect_rounds(row: &ProbeRow, now: Timestamp) -> Vec<Tally> {
     let mut runs = Vec::from_iter(all.filter(|run| run.origin != RunOrigin::Repeats));
     runs.sort_by_key(|run| run.at);
     let mut rounds = Vec::new();
-    if let (ProbeState::NoData | ProbeState::Paused, Some(last)) = (row.state, runs.last()) {
+    if let (HealthState::NoData | HealthState::Paused, Some(last)) = (&row.state, runs.last()) {
         let skipped = (seconds(now) - seconds(last.at)) / row.interval_seconds;
         rounds.resize((skipped as usize).min(ROUNDS), Tally::default());
     }

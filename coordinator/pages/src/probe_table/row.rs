@@ -1,20 +1,20 @@
 //! One row of the table of probes. The line below the name has the error, or else the target.
 
 use maud::{Markup, html};
-use probity_api::{Check, Metadata, Outcome, ZoneCondition};
+use probity_api::{Check, Health, HealthReason, HealthState, Metadata, Outcome, ZoneCondition};
 use probity_proto::check::CheckName;
-use probity_proto::reason::Class;
 use probity_proto::text::{printable, shorten};
 
 use super::model::ProbeRow;
 use super::rounds::{bars, collect_rounds, sparkline};
 use crate::charts::Tally;
 use crate::outages::for_how_long;
-use crate::probe_state::ProbeState;
+use crate::probe_state::{badge, recovery};
 use crate::runs::{failure, newest_bad};
 use crate::shell::{Site, probe_path};
 use crate::times::{Now, ago, moment};
-use crate::words::{capitalized, duration, names, percent, text};
+use crate::troubled::has_error;
+use crate::words::{capitalized, duration, percent, text};
 
 /// Longer names and notes are cut, so that the page stays small.
 const TEXT_CHARS_MAX: usize = 120;
@@ -23,21 +23,23 @@ pub(super) fn row(site: &Site, probe: &ProbeRow) -> Markup {
     let now = site.now();
     let Metadata { namespace, name, .. } = &probe.metadata;
     let rounds = collect_rounds(probe, now.at);
+    let health = probe.check.health();
+    let is_failing = matches!(health.observed(), HealthState::Down | HealthState::Degraded);
     html! {
         tr {
-            td { (probe.state.badge()) }
+            td { (badge(&probe.state)) }
             td {
                 a href=(probe_path(namespace, name)) data-row {
                     (printable(&shorten(probe.metadata.shown_name(), TEXT_CHARS_MAX)))
                 }
                 @if namespace != "default" { " " small { (text(namespace)) } }
-                @if let Some(outage) = &probe.check.outage {
+                @if is_failing && let Some(outage) = &health.outage {
                     " " small.bad-t.nw { (for_how_long(outage, now)) }
                 }
-                @if probe.state == ProbeState::Down && probe.is_unnotified {
+                @if probe.state == HealthState::Down && probe.is_unnotified {
                     " " small.warn-t.nw { "No alert rule" }
                 }
-                p { (text(&shorten(&note(probe, now), TEXT_CHARS_MAX))) }
+                p { (text(&shorten(&note(probe, &health, now), TEXT_CHARS_MAX))) }
             }
             td { (bars(&rounds)) }
             @if !site.is_one_host { td data-l="Zones up" { (zones_up(&probe.check)) } }
@@ -65,30 +67,38 @@ fn zones_up(check: &Check) -> String {
     if all.is_empty() { String::new() } else { format!("{up} of {}", all.len()) }
 }
 
-fn note(probe: &ProbeRow, now: Now<'_>) -> String {
-    if let Some(until) = probe.paused_until {
+fn note(probe: &ProbeRow, health: &Health, now: Now<'_>) -> String {
+    if let (HealthState::Paused, Some(until)) = (&probe.state, health.until) {
         return format!("until {}", moment(until, now));
     }
     if let Some(problem) = probe.problem.as_ref().or(probe.check.nobody.as_ref()) {
         return capitalized(problem);
     }
-    match probe.state {
+    match health.underlying.as_ref().unwrap_or(&probe.state) {
         // The row has the runs of one target, and the others can fail in other ways.
-        ProbeState::Down if probe.targets_down > 1 => {
+        HealthState::Down if probe.targets_down > 1 => {
             let ProbeRow { targets_down, targets, check, .. } = probe;
             let name = CheckName::parse(&check.check).map(|name| name.target);
             let name = name.filter(|name| !name.is_empty()).unwrap_or(&check.target);
             let name = shorten(name, TEXT_CHARS_MAX / 2);
             format!("{targets_down} of {targets} targets are down. {name}: {}", error(probe))
         }
-        ProbeState::Down if probe.targets > 1 => {
+        HealthState::Down if probe.targets > 1 => {
             format!("{} of {} targets: {}", probe.targets_down, probe.targets, error(probe))
         }
-        ProbeState::Down => error(probe),
-        ProbeState::Degraded => degradation(probe),
-        ProbeState::NoData if probe.targets == 0 => "No targets".to_owned(),
-        ProbeState::NoData => missing_data(&probe.check, now),
-        ProbeState::Pending | ProbeState::Up | ProbeState::Paused => target(probe),
+        HealthState::Down => error(probe),
+        HealthState::Degraded => degradation(probe, health),
+        HealthState::Recovering => capitalized(&recovery(health, now)),
+        HealthState::NoData if probe.targets == 0 => "No targets".to_owned(),
+        HealthState::NoData => missing_data(&probe.check, now),
+        HealthState::Maintenance
+        | HealthState::Pending
+        | HealthState::Up
+        | HealthState::Paused
+        | HealthState::Other(_) => match health.uncounted() {
+            Some(zones) => capitalized(&zones),
+            None => target(probe),
+        },
     }
 }
 
@@ -112,17 +122,16 @@ fn error(probe: &ProbeRow) -> String {
     format!("{step} {what}{body}")
 }
 
-fn degradation(probe: &ProbeRow) -> String {
-    let zones = probe.check.timelines().iter();
-    let failing = zones.filter(|zone| zone.condition == Some(ZoneCondition::Down));
-    let failing = names(failing.map(|zone| zone.zone.as_str()));
-    let mut recent = probe.check.probers.iter().flat_map(|voter| &voter.recent);
-    if !failing.is_empty() {
-        format!("From {failing}: {}", error(probe))
-    } else if recent.any(|runs| runs.reason.class() == Class::Bad) {
-        error(probe)
-    } else {
-        "An alert is firing".to_owned()
+fn degradation(probe: &ProbeRow, health: &Health) -> String {
+    if !has_error(health) {
+        return capitalized(&health.degradation());
+    }
+    if health.reason == Some(HealthReason::RecurringFailures) {
+        return format!("{}: {}", capitalized(&health.degradation()), error(probe));
+    }
+    match health.place() {
+        Some(place) => format!("{}: {}", capitalized(&place), error(probe)),
+        None => error(probe),
     }
 }
 

@@ -1,11 +1,12 @@
 //! The table of probes with its tabs and its pager. Each of their links keeps the search.
 
 use maud::{Markup, html};
+use probity_api::HealthState;
 
 use super::model::ProbeTable;
 use super::row::row;
 use crate::controls::add_probe_link;
-use crate::probe_state::ProbeState;
+use crate::probe_state::key;
 use crate::search::Search;
 use crate::shell::Site;
 use crate::words::{text, thousands};
@@ -43,21 +44,22 @@ pub(crate) fn probe_table(site: &Site, table: &ProbeTable, search: &Search) -> M
     }
 }
 
-fn path(search: &Search, status: Option<ProbeState>) -> String {
+fn path(search: &Search, status: Option<&HealthState>) -> String {
     match status {
-        Some(status) => format!("{}&status={}", search.path(), status.key()),
+        Some(status) => format!("{}&status={}", search.path(), key(status)),
         None => search.path(),
     }
 }
 
 fn tabs(table: &ProbeTable, search: &Search, total: &str) -> Markup {
-    let current = |status: Option<ProbeState>| (status == table.status).then_some("true");
+    let current =
+        |status: Option<&HealthState>| (status == table.status.as_ref()).then_some("true");
     html! {
         span.by role="group" aria-label="Status" {
             a href=(path(search, None)) aria-current=[current(None)] { "All " (total) }
-            @for state in ProbeState::ALL {
-                @let count = table.counts.get(&state).copied().unwrap_or(0);
-                @if count > 0 || table.status == Some(state) {
+            @for state in &HealthState::ALL {
+                @let count = table.count(state);
+                @if count > 0 || table.status.as_ref() == Some(state) {
                     a href=(path(search, Some(state))) aria-current=[current(Some(state))] {
                         (state.label()) " " (thousands(count as u64))
                     }
@@ -68,7 +70,7 @@ fn tabs(table: &ProbeTable, search: &Search, total: &str) -> Markup {
 }
 
 fn pager(table: &ProbeTable, search: &Search) -> Markup {
-    let link = |page: usize| format!("{}&page={page}", path(search, table.status));
+    let link = |page: usize| format!("{}&page={page}", path(search, table.status.as_ref()));
     html! {
         @if table.pages > 1 {
             p.pager {

@@ -82,14 +82,18 @@ fn page_and_report_of_a_game_day_link_to_its_trace() {
 #[test]
 fn overview_names_the_zone_that_cannot_reach_a_probe() {
     let mut cut_off = samples::probe("search", "up");
+    let health = serde_json::json!({
+        "state": "degraded", "reason": "broken path",
+        "failingZones": ["ams"], "workingZones": ["fra"],
+    });
+    cut_off["status"]["health"] = health.clone();
     let check = &mut cut_off["status"]["checks"][0];
-    check["findings"][0]["what"] = "path_broken".into();
-    check["probers"][1]["voice"] = "down".into();
+    check["health"] = health;
     check["evaluation"]["zones"][1] = samples::timeline("fra", ".....");
-    let table = samples::table(vec![samples::row(&cut_off, ProbeState::Degraded)]);
+    let table = samples::table(vec![samples::row(&cut_off, probity_api::HealthState::Degraded)]);
     let view = Overview { total: 1, table, troubled: vec![of(cut_off)], ..Overview::default() };
     assert_has(
         &overview(&site(), &view),
-        &["Some zones cannot reach search.", "From ams: HTTP 502", ">1 of 2<"],
+        &["search is degraded: runs fail from ams.", "From ams: HTTP 502", ">1 of 2<"],
     );
 }

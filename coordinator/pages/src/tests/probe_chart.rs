@@ -118,7 +118,7 @@ fn probe_explains_its_failure_and_its_alert_in_the_time_zone_of_the_viewer() {
             "<h1>checkout</h1>",
             "<code>pool exhausted</code>",
             "the last 6 runs failed",
-            "probe:checkout/down is firing since 12:04:00",
+            "probe:checkout/down fired at 12:04:00",
             "delivered to oncall at 12:04:00",
         ],
     );

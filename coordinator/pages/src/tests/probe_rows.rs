@@ -1,11 +1,12 @@
 //! Tests of the table of probes on the overview.
 
+use probity_api::{HealthReason, HealthState};
 use serde_json::json;
 
 use super::charts::assert_has;
 use super::head;
-use super::samples::{self, alert, site, timeline, view};
-use crate::{Overview, ProbeRow, ProbeState, ProbeTable, overview};
+use super::samples::{self, alert, alert_in, site, timeline, view};
+use crate::{Overview, ProbeRow, ProbeTable, overview};
 
 fn page_with(row: ProbeRow) -> String {
     overview(&site(), &Overview { table: samples::table(vec![row]), ..view(&[(1, "down")], &[]) })
@@ -16,14 +17,14 @@ fn failing_row_has_its_display_name_and_the_response() {
     let mut probe = samples::probe("checkout", "down");
     probe["metadata"]["displayName"] = json!("iOS checkout");
 
-    let page = page_with(samples::row(&probe, ProbeState::Down));
+    let page = page_with(samples::row(&probe, HealthState::Down));
 
     assert_has(&page, &["data-row>iOS checkout<", "HTTP 502: pool exhausted", ">0 of 2<"]);
 }
 
 #[test]
 fn overview_says_that_no_alert_covers_a_probe() {
-    let row = samples::row(&samples::probe("checkout", "down"), ProbeState::Down);
+    let row = samples::row(&samples::probe("checkout", "down"), HealthState::Down);
     assert!(!page_with(row.clone()).contains("No alert rule"));
     assert!(page_with(ProbeRow { is_unnotified: true, ..row }).contains("No alert rule"));
 }
@@ -34,7 +35,7 @@ fn bar_is_one_run_of_each_zone_and_none_is_good_before_the_first_run() {
     probe["status"]["checks"][0]["evaluation"]["zones"] =
         json!([timeline("ams", ".xx"), timeline("fra", "..x")]);
 
-    let page = page_with(samples::row(&probe, ProbeState::Down));
+    let page = page_with(samples::row(&probe, HealthState::Down));
 
     let bars = ["good\" d=\"M259 21v-11\"", "mixed\" d=\"M266 21v-15\"", "bad\" d=\"M273 21v-19\""];
     assert_has(&page, &bars);
@@ -42,8 +43,12 @@ fn bar_is_one_run_of_each_zone_and_none_is_good_before_the_first_run() {
 
 #[test]
 fn pager_keeps_the_search_and_the_status() {
-    let table =
-        ProbeTable { status: Some(ProbeState::NoData), page: 2, pages: 3, ..ProbeTable::default() };
+    let table = ProbeTable {
+        status: Some(HealthState::NoData),
+        page: 2,
+        pages: 3,
+        ..ProbeTable::default()
+    };
     let mut shown = Overview { table, ..Overview::default() };
     shown.search.words = "a b".to_owned();
 
@@ -51,29 +56,49 @@ fn pager_keeps_the_search_and_the_status() {
 }
 
 #[test]
-fn new_probe_is_pending_unless_it_cannot_run() {
-    let mut shown = view(&[(1, "unknown")], &[]);
-    shown.troubled[0].status.since = None;
-    shown.troubled[0].status.last_reason = None;
-    assert_eq!(head(&overview(&site(), &shown))[..3], ["ok", "pending", "checkout is pending."]);
+fn banner_has_the_word_of_the_worst_row() {
+    for (state, tone, sentence) in [
+        ("degraded", "warn", "checkout is degraded: the latest run failed."),
+        ("maintenance", "ok", "checkout is in maintenance."),
+        ("recovering", "ok", "checkout is recovering: no failure since 03:04."),
+        ("pending", "ok", "checkout is pending."),
+    ] {
+        let [class, _, headline, _] =
+            head(&overview(&site(), &view(&[(4, "up"), (1, state)], &[])));
 
-    shown.troubled[0].status.nobody = Some("no prober matches".to_owned());
-    assert_eq!(head(&overview(&site(), &shown))[0], "warn");
+        assert_eq!([class, headline], [tone, sentence]);
+    }
 }
 
 #[test]
-fn only_an_alert_whose_runs_still_fail_degrades_its_probe() {
-    let mut over = alert("probe:cart/down", "page");
-    over["status"]["outage"] = samples::outage("recovered", 60);
+fn banner_counts_the_failing_rows_of_all_incidents() {
+    let (one, other) =
+        (alert("probe:checkout/down", "page"), alert_in(9, "probe:cart/down", "page"));
+    let headline =
+        |alerts: &[_]| head(&overview(&site(), &view(&[(4, "down")], alerts)))[2].clone();
 
-    let found = view(&[], &[&over, &alert("probe:search/slow", "ticket")]).alerting_probes();
+    assert_eq!(headline(&[&one, &other]), "checkout, cart and 2 more are failing.");
+    assert!(headline(&[&one]).ends_with(" 3 other probes are failing."), "{}", headline(&[&one]));
+}
 
-    assert_eq!(Vec::from_iter(found), [("shop".to_owned(), "search".to_owned())]);
+#[test]
+fn overview_lists_an_incident_exactly_while_it_is_open() {
+    let mut past = alert("shop/ticket-3d", "ticket");
+    past["status"]["outage"] = samples::outage("ended", 60);
+    for (state, is_listed) in [("cooling down", true), ("resolved", false)] {
+        let mut whole = samples::whole();
+        whole["status"]["state"] = json!(state);
+        let incidents = samples::of(json!({"items": [whole]}));
+
+        let page = overview(&site(), &Overview { incidents, ..view(&[(4, "up")], &[&past]) });
+
+        assert_eq!(page.contains("Open incidents"), is_listed, "{state}");
+    }
 }
 
 #[test]
 fn error_names_its_target_if_several_are_down() {
-    let mut row = samples::row(&samples::probe("checkout", "down"), ProbeState::Down);
+    let mut row = samples::row(&samples::probe("checkout", "down"), HealthState::Down);
     row.check.check = "shop/checkout/eu".to_owned();
 
     let page = page_with(ProbeRow { targets: 3, targets_down: 2, ..row });
@@ -85,9 +110,8 @@ fn error_names_its_target_if_several_are_down() {
 fn edited_probe_whose_alert_fires_is_not_another_problem() {
     let mut own = alert("probe:checkout/down", "page");
     own["status"]["outage"] = samples::outage("recovered", 60);
-    let mut shown = view(&[(1, "unknown")], &[&own, &alert("probe:cart/down", "page")]);
-    let row = samples::row(&samples::probe("checkout", "unknown"), ProbeState::Down);
-    shown.table = samples::table(vec![ProbeRow { targets_down: 1, ..row }]);
+    let mut shown = view(&[(1, "down")], &[&own, &alert("probe:cart/down", "page")]);
+    shown.troubled[0].status.health.as_mut().expect("a status").reason = Some(HealthReason::Edited);
 
     assert!(!overview(&site(), &shown).contains("not paging"));
 }

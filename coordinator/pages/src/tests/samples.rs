@@ -1,6 +1,6 @@
 //! Answers of the read API for tests, with every field that the pages read.
 
-use probity_api::{History, Object, Series};
+use probity_api::{HealthState, History, Object, Probe, Series};
 use schemars::JsonSchema;
 use schemars::generate::SchemaSettings;
 use serde::de::DeserializeOwned;
@@ -8,8 +8,7 @@ use serde_json::{Value, json};
 
 use crate::surroundings::{Event, EventKind, Spending, Surroundings};
 use crate::{
-    Group, Incident, Namespaces, Overview, Permissions, ProbeRow, ProbeState, ProbeTable, Site,
-    SloPage,
+    Group, Incident, Namespaces, Overview, Permissions, ProbeRow, ProbeTable, Site, SloPage,
 };
 
 const NOW: &str = "2026-12-23T03:12:00Z";
@@ -142,7 +141,16 @@ pub(super) fn probe(name: &str, verdict: &str) -> Value {
     let zones = [timeline("ams", "..xxx"), timeline("fra", "..xxx")];
     let evaluation =
         json!({"unit": "zones", "counted": 2, "failing": 2, "needed": 1, "zones": zones});
+    let health = match verdict {
+        "down" => json!({
+            "state": "down", "since": BEGAN, "outage": outage("failing", 480),
+            "failingZones": ["ams", "fra"],
+        }),
+        "unknown" => json!({"state": "no data", "since": BEGAN}),
+        other => json!({"state": other, "since": BEGAN}),
+    };
     json!({"metadata": metadata(name), "status": {
+        "health": health,
         "outage": (verdict == "down").then(|| outage("failing", 480)),
         "kind": "http", "target": "https://shop.example.com", "verdict": verdict, "since": BEGAN,
         "lastReason": "status_mismatch", "lastMessage": "status 502, want 200-299",
@@ -150,6 +158,7 @@ pub(super) fn probe(name: &str, verdict: &str) -> Value {
         "checkCount": 1, "proberCount": 2,
         "checks": [{
             "target": "https://shop.example.com", "verdict": verdict, "since": BEGAN,
+            "health": health,
             "probers": [prober("fra"), prober("ams")], "evaluation": evaluation,
             "findings": [{"what": "target_down", "zones": ["fra"]}],
         }],
@@ -267,14 +276,14 @@ pub(super) fn view(probes: &[(usize, &str)], alerts: &[&Value]) -> Overview {
     let mut view = Overview { alerts: of(json!({"items": alerts})), ..Overview::default() };
     for (count, verdict) in probes {
         view.total += count;
+        let probe: Object<Probe> = of(probe("checkout", verdict));
+        view.table.counts.insert(probe.status.health().state, *count);
         if *verdict == "up" {
             let first = (0..*count).map(|i| ("shop".to_owned(), format!("web-{i}"))).collect();
             view.groups
                 .insert("shop".to_owned(), Group { count: *count, first, ..Group::default() });
             continue;
         }
-        view.down += if *verdict == "down" { *count } else { 0 };
-        let probe: Object<_> = of(probe("checkout", verdict));
         view.troubled.extend(std::iter::repeat_n(probe, *count));
     }
     view
@@ -343,7 +352,7 @@ pub(super) fn timeline(zone: &str, runs: &str) -> Value {
 }
 
 /// The row of a sample of [`probe`].
-pub(super) fn row(probe: &Value, state: ProbeState) -> ProbeRow {
+pub(super) fn row(probe: &Value, state: HealthState) -> ProbeRow {
     ProbeRow {
         metadata: of(probe["metadata"].clone()),
         state,
@@ -358,7 +367,7 @@ pub(super) fn row(probe: &Value, state: ProbeState) -> ProbeRow {
 pub(super) fn table(rows: Vec<ProbeRow>) -> ProbeTable {
     let mut table = ProbeTable { page: 1, pages: 1, rows, ..ProbeTable::default() };
     for row in &table.rows {
-        *table.counts.entry(row.state).or_default() += 1;
+        *table.counts.entry(row.state.clone()).or_default() += 1;
     }
     table
 }

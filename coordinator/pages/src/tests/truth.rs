@@ -30,7 +30,8 @@ fn pages(state: &str, verdict: &str) -> [(&'static str, String); 6] {
     burn["status"]["outage"] = outage.clone();
     whole["status"]["outage"] = outage.clone();
     if verdict == "down" {
-        probe["status"]["outage"] = outage.clone();
+        probe["status"]["health"]["outage"] = outage.clone();
+        probe["status"]["checks"][0]["health"]["outage"] = outage.clone();
     }
     let mut first =
         Overview { slos: list(&budget), incidents: list(&whole), ..view(&[UP], &[&burn]) };
@@ -59,7 +60,7 @@ fn pages(state: &str, verdict: &str) -> [(&'static str, String); 6] {
 }
 
 #[test]
-fn burn_alert_of_a_repaired_service_says_that_it_has_recovered() {
+fn burn_alert_of_a_repaired_service_says_that_it_is_recovering() {
     let all = pages("recovered", "up");
     for (name, page) in &all {
         assert_eq!(head(page)[0], "warn", "{name}");
@@ -68,7 +69,8 @@ fn burn_alert_of_a_repaired_service_says_that_it_has_recovered() {
         }
     }
     for (name, page) in &all[..2] {
-        let expected = "checkout recovered at 03:06, after failing for 2 min 35 s.";
+        let expected =
+            "checkout is recovering: no failure since 03:06, after a problem of 2 min 35 s.";
         assert_eq!(head(page)[2], expected, "{name}");
     }
 }
@@ -116,8 +118,8 @@ fn fifty_failures_are_a_short_table_and_none_can_wait() {
     let alerts: Vec<Value> =
         (0..50).map(|i| alert_in(i + 1, &format!("probe:{}/down", name(i)), "page")).collect();
     let troubled = (30..50).map(|i| of(samples::probe(&name(i), "down"))).collect();
-    let shown = view(&[], &alerts.iter().collect::<Vec<_>>());
-    let shown = Overview { total: 50, down: 50, troubled, troubled_more: 30, ..shown };
+    let shown = view(&[(50, "down")], &alerts.iter().collect::<Vec<_>>());
+    let shown = Overview { troubled, troubled_more: 30, ..shown };
 
     let page = overview(&site(), &shown);
 
@@ -136,7 +138,7 @@ fn probe_that_is_down_comes_before_an_incident_that_has_recovered() {
     let [_, _, sentence, more] = head(&overview(&site(), &view(&[UP, (1, "down")], &[&old])));
 
     assert_eq!(sentence, "checkout has been down for 8 min in all 2 zones.");
-    assert!(more.starts_with("search has recovered."), "{more}");
+    assert!(more.starts_with("search is recovering."), "{more}");
 }
 
 #[test]
@@ -294,7 +296,7 @@ fn cause_is_named_with_its_own_outage() {
     let one = head(&incident(&site(), &Incident { probe, ..samples::page_of(&whole) }));
     let first = Overview { incidents: list(&whole), ..view(&[UP], &[&firing]) };
 
-    assert_eq!(one[2], "checkout recovered at 03:06, after failing for 1 min 5 s in 2 outages.");
+    assert!(one[2].ends_with("since 03:06, after a problem of 2 min, on and off."), "{}", one[2]);
     assert!(one[3].contains("Together they failed for 5 min."), "{}", one[3]);
     assert_eq!(head(&overview(&site(), &first))[2], one[2]);
 }

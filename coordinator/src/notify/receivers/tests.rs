@@ -403,7 +403,7 @@ fn site_down(name: &str, zone: &str) -> Part {
         working_zones: vec!["office".to_owned()],
         ..Observed::default()
     };
-    let down = alert_evidence::Problem::Down(alert_evidence::Down {});
+    let down = alert_evidence::Problem::Down(alert_evidence::Down::default());
     alert.episode.evidence =
         Some(AlertEvidence { observed: Some(observed), problem: Some(down), ..Default::default() });
     alert.episode.slo = name.to_owned();

@@ -2,11 +2,13 @@
 //! episode all become an [`AlertStep`].
 
 use jiff::Timestamp;
+use probity_proto::alert_source::AlertSource;
 use serde_json::Value;
 
 use crate::alerts::{Acknowledged, Alert, AlertReach, AlertState, Delivery, Episode, Hold};
-use crate::evidence::{EpisodeEventKind, Explanation};
+use crate::evidence::{EpisodeEventKind, Explanation, Outage};
 use crate::objects::Object;
+use crate::triggers::AlertTrigger;
 
 /// The conditions of a probe's alerts, each with the default name of its rule.
 const CONDITIONS: [(&str, &str); 4] = [
@@ -25,6 +27,12 @@ pub struct AlertStep {
     pub state: AlertState,
     /// When the alert entered this state.
     pub since: Option<Timestamp>,
+    /// When the alert fired, if that is known.
+    pub fired_at: Option<Timestamp>,
+    /// What made it fire.
+    pub trigger: Option<AlertTrigger>,
+    /// Its outage, if it is about bad or slow runs.
+    pub outage: Option<Outage>,
     /// The number of its incident.
     pub incident: Option<u64>,
     /// The condition as the probe writes it, such as `downFor: 1m`.
@@ -47,6 +55,9 @@ impl From<&Object<Alert>> for AlertStep {
             name: metadata.name.clone(),
             state: status.state.clone(),
             since: status.since,
+            fired_at: if status.state == AlertState::Firing { status.since } else { None },
+            trigger: status.trigger.clone(),
+            outage: status.outage.clone(),
             incident: status.incident,
             explanation: status.explanation.clone(),
             holds: status.held_by.clone(),
@@ -76,6 +87,9 @@ impl From<&Episode> for AlertStep {
             name: format!("{}/{}", episode.slo, episode.rule),
             state: episode.state.clone(),
             since: episode.resolved_at.or(episode.cooling_since).or(Some(episode.fired_at)),
+            fired_at: Some(episode.fired_at),
+            trigger: episode.trigger.clone(),
+            outage: episode.outage.clone(),
             incident: Some(episode.incident),
             explanation: episode.explanation.clone(),
             deliveries,
@@ -95,6 +109,13 @@ impl AlertStep {
             reach: Some(rule),
             ..AlertStep::default()
         }
+    }
+
+    /// The key of the alert's target. `None` if the alert is about a whole probe, or an SLO.
+    pub(super) fn target(&self) -> Option<&str> {
+        let (source, _) = self.name.rsplit_once('/')?;
+        let AlertSource::Probe { target, .. } = AlertSource::parse(source) else { return None };
+        Some(target).filter(|key| !key.is_empty())
     }
 
     /// Whether this is the alert of a probe's rule, for any of its targets.

@@ -1,14 +1,13 @@
 //! Collects the steps of the explanation from a probe and its alerts.
 
-use jiff::Timestamp;
 use probity_proto::reason::Class;
 
 use super::alert::{AlertStep, find_condition};
 use crate::alerts::AlertState;
+use crate::health::{Health, HealthState};
 use crate::objects::Object;
 use crate::probes::{Check, Evaluation, Probe, Verdict};
 use crate::runs::Run;
-use crate::slos::MaintenanceProbing;
 
 /// Why a user was paged, or why not.
 #[derive(Debug, Clone, Default)]
@@ -19,17 +18,15 @@ pub struct Why {
     pub alerts: Vec<AlertStep>,
 }
 
-/// The steps from the runs of one check to its verdict.
+/// The steps from the runs of one check to its status.
 #[derive(Debug, Clone, Default)]
 pub struct CheckStep {
     /// The name of the probe, followed by `/KEY` if it has `targets`.
     pub name: String,
-    /// The verdict.
-    pub verdict: Verdict,
-    /// When the outage began, or else the verdict.
-    pub since: Option<Timestamp>,
-    /// The end of the probe's pause.
-    pub paused_until: Option<Timestamp>,
+    /// The key of the target, if the probe has `targets`.
+    pub target: Option<String>,
+    /// The status.
+    pub health: Health,
     /// Why the check has no prober.
     pub unplaced: Option<String>,
     /// The latest failed or missed run of the probers that have not recovered.
@@ -51,7 +48,7 @@ impl Why {
         let mut why = Why::of_alerts(alerts);
         let name = &probe.metadata.name;
         for rule in probe.status.alerts.iter().flatten() {
-            let mut active = why.alerts.iter().filter(|a| a.state != AlertState::Resolved);
+            let mut active = why.alerts.iter().filter(|alert| is_open(alert, probe));
             if !active.any(|alert| alert.is_of(name, &rule.rule)) {
                 why.alerts.push(AlertStep {
                     name: format!("probe:{name}/{}", rule.rule),
@@ -77,7 +74,7 @@ impl Why {
     /// Adds the current state of the check with the key `target`, or else of the probe's worst
     /// check. The series need a probe that was read with `runs=true`.
     pub fn with_probe(mut self, probe: &Object<Probe>, target: Option<&str>) -> Why {
-        for alert in self.alerts.iter_mut().filter(|alert| alert.state != AlertState::Resolved) {
+        for alert in self.alerts.iter_mut().filter(|alert| is_open(alert, probe)) {
             let mut rules = probe.status.alerts.iter().flatten();
             let Some(rule) = rules.find(|r| alert.is_of(&probe.metadata.name, &r.rule)) else {
                 continue;
@@ -88,42 +85,66 @@ impl Why {
             }
             alert.reach = Some(rule.clone());
         }
-        self.check = Some(explain_check(probe, target));
+        let check = explain_check(probe, target, &self.alerts);
+        self.alerts.sort_by_key(|alert| !check.concerns(alert));
+        self.check = Some(check);
         self
     }
 }
 
-fn explain_check(probe: &Object<Probe>, target: Option<&str>) -> CheckStep {
+/// While a probe is recovering, the page of its resolved alert is still open.
+fn is_open(alert: &AlertStep, probe: &Object<Probe>) -> bool {
+    alert.state != AlertState::Resolved || probe.status.health().state == HealthState::Recovering
+}
+
+impl CheckStep {
+    /// Whether an alert is about this check, and not about another target.
+    pub(super) fn concerns(&self, alert: &AlertStep) -> bool {
+        alert.target().is_none_or(|key| Some(key) == self.target.as_deref())
+    }
+}
+
+fn explain_check(probe: &Object<Probe>, target: Option<&str>, alerts: &[AlertStep]) -> CheckStep {
     let status = &probe.status;
-    let pauses = status.maintenance.iter().filter(|m| m.probing == MaintenanceProbing::Pause);
-    let paused_until = pauses.map(|pause| pause.end).max();
+    let whole = status.health();
     let is_meant = |check: &&Check| target.is_none() || check.target_key() == target;
-    let Some(check) = status.checks().iter().filter(is_meant).min_by_key(|c| rank(c)) else {
+    let meant = status.checks().iter().filter(is_meant);
+    let Some(check) = meant.min_by_key(|check| rank(check, &whole, alerts)) else {
         let name = probe.metadata.name.clone();
         let unplaced = Some("the target does not exist".to_owned());
-        return CheckStep { name, paused_until, unplaced, ..CheckStep::default() };
+        let is_paused = whole.state == HealthState::Paused;
+        let health = if is_paused { whole } else { Health::of(HealthState::NoData) };
+        return CheckStep { name, health, unplaced, ..CheckStep::default() };
     };
     let others = status.checks().iter().filter(|other| other.check != check.check);
     CheckStep {
         name: check.check.split_once('/').map_or("", |(_, name)| name).to_owned(),
-        verdict: check.verdict.clone(),
-        since: check.outage.as_ref().map(|outage| outage.started_at).or(check.since),
-        paused_until,
+        target: check.target_key().map(str::to_owned),
+        health: if whole.state == HealthState::Paused { whole } else { check.health() },
         unplaced: check.nobody.clone(),
         failure: find_failure(check).cloned(),
         evaluation: check.evaluation.clone(),
-        others_down: others.filter(|other| other.verdict == Verdict::Down).count(),
+        others_down: others.filter(|other| other.health().state == HealthState::Down).count(),
     }
 }
 
-/// The worst check has the lowest rank.
-fn rank(check: &Check) -> u8 {
-    match check.verdict {
-        Verdict::Down => 0,
-        Verdict::Up if find_failure(check).is_some() => 1,
-        Verdict::Unknown | Verdict::Other(_) => 2,
-        Verdict::Up => 3,
-    }
+/// The check that explains a probe has the lowest rank. It has the probe's status, and if possible
+/// a firing alert, so that one bad run of another target does not hide that alert.
+fn rank(check: &Check, whole: &Health, alerts: &[AlertStep]) -> impl Ord + use<> {
+    let state = check.health().state;
+    let mut firing = alerts.iter().filter(|alert| alert.state == AlertState::Firing);
+    let fires =
+        firing.any(|alert| alert.target().is_some() && alert.target() == check.target_key());
+    let is_fine = matches!(state, HealthState::Up | HealthState::Paused);
+    let is_down = state == HealthState::Down && whole.state == HealthState::Down;
+    (
+        !is_down,
+        !fires || is_fine,
+        state != whole.state,
+        state,
+        !fires,
+        find_failure(check).is_none(),
+    )
 }
 
 fn find_failure(check: &Check) -> Option<&Run> {

@@ -6,7 +6,9 @@
 
 mod alert;
 mod block;
+mod moments;
 mod rows;
+mod status;
 #[cfg(test)]
 mod tests;
 

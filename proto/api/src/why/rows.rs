@@ -2,14 +2,18 @@
 
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, Zoned};
-use probity_proto::{times, zone};
+use probity_proto::zone;
 
 use super::alert::AlertStep;
 use super::block::{CheckStep, Why};
+use super::moments::{age, moment};
+use super::status::{describe_check, describe_outage};
 use crate::alerts::{AlertState, Delivery};
-use crate::evidence::{Explanation, FactKind};
-use crate::probes::{Evaluation, Verdict};
+use crate::evidence::{Explanation, Fact, FactKind, Outage, OutageState};
+use crate::health::{HealthReason, HealthState};
+use crate::probes::Evaluation;
 use crate::timelines::{RecentRun, RunOrigin, RunOutcome, ZoneCondition, ZoneTimeline};
+use crate::triggers::AlertTrigger;
 
 /// Additional alerts are only counted, so that the block fits on one screen.
 const ALERTS_MAX: usize = 4;
@@ -39,6 +43,8 @@ pub struct Strip {
 /// What a text is about.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Topic {
+    /// The start and the end of the outage, and its runs.
+    Outage,
     /// A line such as those of a notification.
     Fact(FactKind),
     /// The start of the response body.
@@ -61,6 +67,7 @@ impl Topic {
     /// The label in front of the text.
     pub fn label(&self) -> &str {
         match self {
+            Topic::Outage => "Outage",
             Topic::Fact(FactKind::Text) => "Description",
             Topic::Fact(FactKind::Finding) => "Finding",
             Topic::Fact(FactKind::Since) => "Since",
@@ -89,25 +96,27 @@ impl Why {
     /// The first line, such as `shop is DOWN since 14:16:05 UTC (4 min)`.
     pub fn headline(&self, now: Timestamp) -> String {
         let now = &now.to_zoned(TimeZone::UTC);
-        let is_firing = self.alerts.first().is_some_and(|a| a.state == AlertState::Firing);
+        // Such an alert is about a certificate, for example, and the status does not show it.
+        let fires_apart = |a: &AlertStep| a.state == AlertState::Firing && a.outage.is_none();
+        let is_apart = self.main_alert().is_some_and(fires_apart);
         match (&self.check, self.explanation()) {
-            (Some(check), Some(words)) if is_firing && check.verdict == Verdict::Up => {
+            (Some(check), Some(words)) if is_apart && check.health.state == HealthState::Up => {
                 words.headline.clone()
             }
             (Some(check), _) => describe_check(check, now),
             (None, Some(words)) => words.headline.clone(),
-            (None, None) => self.alerts.first().map(|a| describe_alert(a, now)).unwrap_or_default(),
+            (None, None) => self.alerts.first().map(|a| describe_state(a, now)).unwrap_or_default(),
         }
     }
 
-    /// The entries, from the error to the notification.
+    /// The entries, from the outage to the notification.
     pub fn rows(&self, now: Timestamp) -> Vec<Row> {
         self.local_rows(&now.to_zoned(TimeZone::UTC))
     }
 
     /// Like [`Why::rows`], with times in the time zone of `now`.
     pub fn local_rows(&self, now: &Zoned) -> Vec<Row> {
-        let mut rows = self.cause();
+        let mut rows = self.cause(now);
         if let Some(check) = &self.check {
             rows.extend(evaluation_rows(check, now));
         }
@@ -115,8 +124,9 @@ impl Why {
             rows.push(Row::Text(Topic::Alert, "none: the probe has no `alerts`".to_owned()));
         }
         for alert in self.alerts.iter().take(ALERTS_MAX) {
-            rows.push(Row::Text(Topic::Alert, describe_alert(alert, now)));
-            if alert.state != AlertState::Resolved {
+            rows.push(Row::Text(Topic::Alert, self.describe_alert(alert, now)));
+            let is_delivered = alert.deliveries.iter().any(|one| one.first_delivered_at.is_some());
+            if alert.state != AlertState::Resolved && !(is_delivered && alert.holds.is_empty()) {
                 rows.push(Row::Text(Topic::Silences, describe_holds(alert, now)));
             }
             rows.push(Row::Text(Topic::Notification, describe_notifications(alert, now)));
@@ -124,26 +134,67 @@ impl Why {
         if self.alerts.len() > ALERTS_MAX {
             rows.push(Row::Text(Topic::Alert, format!("{} more", self.alerts.len() - ALERTS_MAX)));
         }
-        if let Some(words) = self.explanation() {
+        if let Some(words) = self.explanation().filter(|_| !self.is_recovering()) {
             let steps = words.rollback.iter().chain(&words.next_step);
             rows.extend(steps.map(|step| Row::Text(Topic::NextStep, step.clone())));
         }
         rows
     }
 
-    /// The text of the notification. That of a past alert does not describe the current runs.
-    fn explanation(&self) -> Option<&Explanation> {
-        let is_relevant = |a: &&AlertStep| self.check.is_none() || a.state != AlertState::Resolved;
-        self.alerts.iter().filter(is_relevant).find_map(|alert| alert.explanation.as_ref())
+    fn is_recovering(&self) -> bool {
+        self.check.as_ref().is_some_and(|check| check.health.state == HealthState::Recovering)
     }
 
-    /// The error and the response, and then all other lines of the notification.
-    fn cause(&self) -> Vec<Row> {
+    /// The alert that the first rows describe. Beside a check, that is neither an alert of another
+    /// target, nor one whose page has closed.
+    fn main_alert(&self) -> Option<&AlertStep> {
+        let is_relevant = |alert: &&AlertStep| {
+            let is_open = alert.state != AlertState::Resolved || self.is_recovering();
+            self.check.as_ref().is_none_or(|check| is_open && check.concerns(alert))
+        };
+        self.alerts.iter().filter(is_relevant).find(|alert| alert.explanation.is_some())
+    }
+
+    /// The text of the notification.
+    fn explanation(&self) -> Option<&Explanation> {
+        self.main_alert()?.explanation.as_ref()
+    }
+
+    /// The outage behind the status, or else that of the alert. Its trigger says what it counts.
+    fn outage(&self) -> Option<(&Outage, Option<&AlertTrigger>)> {
+        let alert = self.main_alert();
+        // The outage of an alert can have begun before the check was last down.
+        let goes_on = alert.and_then(|a| a.outage.as_ref()).is_some_and(|own| !own.is_over());
+        if let Some(health) = self.check.as_ref().map(|check| &check.health)
+            && let Some(outage) = &health.outage
+            && !(goes_on && *health.observed() == HealthState::Down)
+        {
+            let is_slow = health.reason == Some(HealthReason::SlowRuns);
+            return Some((outage, is_slow.then_some(&AlertTrigger::SlowRuns)));
+        }
+        Some((alert?.outage.as_ref()?, alert?.trigger.as_ref()))
+    }
+
+    /// Whether the row of the outage says what this line of the notification says.
+    fn repeats_outage(&self, fact: &Fact) -> bool {
+        let Some((outage, _)) = self.outage() else { return false };
+        let trigger = self.main_alert().and_then(|alert| alert.trigger.as_ref());
+        if fact.kind == FactKind::HowBad {
+            return trigger.is_some_and(AlertTrigger::is_down_for);
+        }
+        fact.kind == FactKind::Since
+            || fact.kind == FactKind::Now && outage.state != OutageState::Unknown
+    }
+
+    /// The outage, the error and the response, and then all other lines of the notification.
+    fn cause(&self, now: &Zoned) -> Vec<Row> {
         let words = self.explanation();
         let mut facts = Vec::from_iter(words.iter().flat_map(|words| &words.facts));
+        facts.retain(|fact| !self.repeats_outage(fact));
         let position = facts.iter().position(|fact| fact.kind == FactKind::Why);
         let mut error = position.map(|at| facts.remove(at).text.clone());
         let mut response = words.and_then(|words| words.body_excerpt.clone());
+        let mut outage = self.outage().map(|(found, trigger)| describe_outage(found, trigger, now));
         if let Some(run) = self.check.as_ref().and_then(|check| check.failure.as_ref()) {
             let message = run.message.clone().unwrap_or_else(|| run.reason.to_string());
             let peer = run.peer.as_ref().map(|peer| format!(" (from {peer})")).unwrap_or_default();
@@ -154,39 +205,40 @@ impl Why {
                 Some(_) | None => format!("{message}{peer}"),
             });
             response = run.body_excerpt.clone().or(response);
+        } else if self.is_recovering()
+            && let Some(outage) = &mut outage
+        {
+            // A row of its own would read as a current error.
+            outage.extend(error.take().map(|error| format!(" ({error})")));
+            response = None;
+            facts.retain(|fact| !matches!(fact.kind, FactKind::SeenFrom | FactKind::Target));
         }
-        let mut rows = Vec::from_iter(error.map(|e| Row::Text(Topic::Fact(FactKind::Why), e)));
+        let mut rows = Vec::from_iter(outage.map(|text| Row::Text(Topic::Outage, text)));
+        rows.extend(error.map(|text| Row::Text(Topic::Fact(FactKind::Why), text)));
         rows.extend(response.map(|text| Row::Text(Topic::Response, text)));
         rows.extend(facts.iter().map(|f| Row::Text(Topic::Fact(f.kind.clone()), f.text.clone())));
         rows
     }
-}
 
-fn moment(at: Timestamp, now: &Zoned) -> String {
-    let at = at.to_zoned(now.time_zone().clone());
-    let format = if at.date() == now.date() { "%H:%M:%S %Z" } else { "%Y-%m-%d %H:%M:%S %Z" };
-    at.strftime(format).to_string()
-}
-
-fn age(at: Timestamp, now: &Zoned) -> String {
-    times::duration(now.timestamp().duration_since(at).as_secs().max(1).unsigned_abs() * 1_000_000)
-}
-
-fn describe_check(check: &CheckStep, now: &Zoned) -> String {
-    if let Some(until) = check.paused_until {
-        return format!("{} is PAUSED until {}", check.name, moment(until, now));
+    fn describe_alert(&self, alert: &AlertStep, now: &Zoned) -> String {
+        let mut text = describe_state(alert, now);
+        let is_main = self.main_alert().is_some_and(|main| std::ptr::eq(main, alert));
+        if !is_main && alert.state == AlertState::Resolved {
+            let facts = alert.explanation.iter().flat_map(|words| &words.facts);
+            let errors = facts.filter(|fact| fact.kind == FactKind::Why);
+            text.extend(errors.map(|error| format!("\nit fired for: {}", error.text)));
+        }
+        let closes_at = self.check.as_ref().and_then(|check| check.health.until);
+        // Otherwise the row of the notification has this time.
+        if let Some(at) = closes_at
+            && is_main
+            && self.is_recovering()
+            && alert.deliveries.iter().all(|delivery| delivery.resolves_at.is_none())
+        {
+            text += &format!("\nits incident closes at {} at the earliest", moment(at, now));
+        }
+        text
     }
-    let state = match check.verdict {
-        Verdict::Up => "is UP",
-        Verdict::Down => "is DOWN",
-        Verdict::Unknown | Verdict::Other(_) => "has NO DATA",
-    };
-    let mut text = format!("{} {state}", check.name);
-    text.extend(check.since.map(|at| format!(" since {} ({})", moment(at, now), age(at, now))));
-    if check.others_down > 0 {
-        text += &format!("; other targets down: {}", check.others_down);
-    }
-    text
 }
 
 fn evaluation_rows(check: &CheckStep, now: &Zoned) -> Vec<Row> {
@@ -197,9 +249,17 @@ fn evaluation_rows(check: &CheckStep, now: &Zoned) -> Vec<Row> {
         return Vec::new();
     };
     let strips = zones.iter().flatten().map(|zone| strip(zone, now)).collect();
-    let threshold =
-        format!("{failing} of {counted} counted {unit} failing; {needed} needed for DOWN");
-    vec![Row::Runs(strips), Row::Text(Topic::Threshold, threshold)]
+    let mut rows = vec![Row::Runs(strips)];
+    // Without a failing vote, the threshold explains nothing: not even an alert that fires.
+    if *failing > 0 {
+        // Zones keep their votes after an edit, and while they are silent.
+        let is_outdated = *check.health.observed() == HealthState::NoData
+            || check.health.reason == Some(HealthReason::Edited);
+        let when = if is_outdated { " when they last voted" } else { "" };
+        let text = format!("{failing} of {counted} counted {unit} failing{when}");
+        rows.push(Row::Text(Topic::Threshold, format!("{text}; {needed} needed for DOWN")));
+    }
+    rows
 }
 
 fn strip(timeline: &ZoneTimeline, now: &Zoned) -> Strip {
@@ -224,16 +284,27 @@ fn strip(timeline: &ZoneTimeline, now: &Zoned) -> Strip {
     Strip { zone: zone::shown(&timeline.zone).to_owned(), runs, note }
 }
 
-fn describe_alert(alert: &AlertStep, now: &Zoned) -> String {
-    let mut text = format!("{} is {}", alert.name, alert.state);
-    text.extend(alert.since.map(|at| format!(" since {}", moment(at, now))));
+/// When and why an alert fired, and what has become of it.
+fn describe_state(alert: &AlertStep, now: &Zoned) -> String {
+    let since = alert.since.map(|at| format!(" since {}", moment(at, now))).unwrap_or_default();
+    let mut text = match alert.fired_at {
+        Some(at) => format!("{} fired at {}", alert.name, moment(at, now)),
+        None => format!("{} is {}{since}", alert.name, alert.state),
+    };
+    if let Some(trigger) = &alert.trigger {
+        let fired = if alert.fired_at.is_some() { "," } else { "; it fired" };
+        text += &format!("{fired} because {}", trigger.because());
+    }
     text.extend(alert.condition.iter().map(|condition| format!(" ({condition})")));
     text.extend(alert.incident.map(|number| format!(", in incident/{number}")));
-    if let Some(words) = &alert.explanation
-        && alert.state == AlertState::Resolved
-    {
-        let errors = words.facts.iter().filter(|fact| fact.kind == FactKind::Why);
-        text.extend(errors.map(|error| format!("\nit fired for: {}", error.text)));
+    if alert.fired_at.is_none() {
+        return text;
+    }
+    let has_ended = alert.outage.as_ref().is_some_and(|outage| outage.state == OutageState::Ended);
+    if alert.state != AlertState::Firing {
+        text += &format!("\nit is {}{since}", alert.state);
+    } else if has_ended {
+        text += "\nit keeps firing until the failures have left its window";
     }
     text
 }
@@ -249,9 +320,10 @@ fn describe_holds(alert: &AlertStep, now: &Zoned) -> String {
 fn describe_notifications(alert: &AlertStep, now: &Zoned) -> String {
     let lines = Vec::from_iter(alert.deliveries.iter().map(|one| describe_delivery(one, now)));
     let mut text = if lines.is_empty() { describe_routing(alert) } else { lines.join("\n") };
+    let is_failing = alert.outage.as_ref().is_none_or(|outage| !outage.is_over());
     if let Some(ack) = &alert.acknowledged {
         text += &format!("; acknowledged by {} at {}", ack.by, moment(ack.at, now));
-    } else if alert.state == AlertState::Firing && !lines.is_empty() {
+    } else if alert.state == AlertState::Firing && is_failing && !lines.is_empty() {
         text += "; not acknowledged";
     }
     text
@@ -273,15 +345,23 @@ fn describe_routing(alert: &AlertStep) -> String {
 fn describe_delivery(delivery: &Delivery, now: &Zoned) -> String {
     let receiver = &delivery.receiver;
     let error = if delivery.delivered { None } else { delivery.last_error.as_ref() };
+    let end = delivery.resolves_at.map(|at| moment(at, now));
+    let end = end.map(|at| format!("; it resolves at {at} at the earliest")).unwrap_or_default();
     if delivery.covered {
-        return format!("{receiver} was already notified of the incident");
+        return format!("{receiver} was already notified of the incident{end}");
+    }
+    if let Some(why) = delivery.unsent_because.as_ref().filter(|_| error.is_none()) {
+        return format!("not sent to {receiver}: {why}");
     }
     match (delivery.first_delivered_at.or(delivery.delivered_at), error) {
-        (Some(at), None) => format!("delivered to {receiver} at {}", moment(at, now)),
+        (Some(at), None) => format!("delivered to {receiver} at {}{end}", moment(at, now)),
         (Some(at), Some(error)) => {
             format!("delivered to {receiver} at {}; the update FAILED: {error}", moment(at, now))
         }
         (None, Some(error)) => format!("NOT delivered to {receiver}: {error}"),
+        (None, None) if delivery.suppressed && delivery.resolved => {
+            format!("not sent to {receiver}: the alert has ended")
+        }
         (None, None) if delivery.suppressed && delivery.grouped_by.is_some() => {
             format!("not sent to {receiver}: suppressed, or waiting for its group")
         }

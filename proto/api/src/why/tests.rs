@@ -9,7 +9,7 @@ use crate::*;
 
 const NOW: Timestamp = Timestamp::UNIX_EPOCH;
 
-/// A probe that is up, and fails in one of three zones.
+/// A probe that fails in one of three zones.
 fn probe() -> Object<Probe> {
     let run = Run {
         reason: Reason::StatusMismatch.into(),
@@ -21,7 +21,11 @@ fn probe() -> Object<Probe> {
     let evaluation = Evaluation { unit, counted: 3, failing: 1, needed: 2, ..Default::default() };
     let check = Check {
         check: "default/shop".to_owned(),
-        verdict: Verdict::Up,
+        health: Some(Health {
+            failing_zones: vec!["fra".to_owned()],
+            working_zones: vec!["ams".to_owned()],
+            ..Health::of(HealthState::Degraded)
+        }),
         probers: vec![Voter { voice: Verdict::Down, details: vec![run], ..Voter::default() }],
         evaluation: Some(evaluation),
         ..Check::default()
@@ -48,7 +52,7 @@ fn texts(why: &Why) -> Vec<String> {
 fn failure_below_the_threshold_is_explained() {
     let why = Why::of_probe(&probe(), None, Vec::new());
 
-    assert_eq!(why.headline(NOW), "shop is UP");
+    assert_eq!(why.headline(NOW), "shop is DEGRADED: runs fail from fra");
     let expected = [
         "Error: status 503",
         "Response: pool exhausted",
@@ -66,6 +70,14 @@ fn each_state_of_a_delivery_is_named() {
     for (delivery, expected) in [
         (queued(), "queued for pager"),
         (Delivery { suppressed: true, ..queued() }, "not sent to pager: suppressed"),
+        (
+            Delivery { unsent_because: Some("it is over".into()), ..queued() },
+            "not sent to pager: it is over",
+        ),
+        (
+            Delivery { delivered_at: Some(NOW), resolves_at: Some(NOW), ..queued() },
+            "delivered to pager at 00:00:00 UTC; it resolves at 00:00:00 UTC at the earliest",
+        ),
         (Delivery { last_error: Some("410".into()), ..queued() }, "NOT delivered to pager: 410"),
         (Delivery { delivered_at: Some(NOW), ..queued() }, "delivered to pager at 00:00:00 UTC"),
     ] {
@@ -111,4 +123,14 @@ fn quiet_alert_does_not_deny_earlier_notifications() {
     let text = texts(&Why::of_probe(&probe, None, Vec::new())).join("\n");
 
     assert!(text.contains("Notification: the next time the alert fires"), "{text}");
+}
+
+#[test]
+fn response_of_the_last_release_is_explained_by_its_verdict() {
+    let mut probe = probe();
+    let check = &mut probe.status.checks.as_mut().expect("checks")[0];
+    check.health = None;
+    check.verdict = Verdict::Down;
+
+    assert_eq!(Why::of_probe(&probe, None, Vec::new()).headline(NOW), "shop is DOWN");
 }

@@ -30,8 +30,8 @@ use crate::checks::results;
 use crate::checks::zones::record;
 use crate::checks::{assign, verdict};
 use crate::slo::{self, bad_runs, buckets, burn, policy};
-use crate::state::State;
 use crate::state::hosts::is_one_host;
+use crate::state::{Rule, State};
 use crate::table::Record;
 use crate::table::{pair_key, path_key};
 
@@ -77,14 +77,17 @@ pub(crate) fn of_probe_alert(
     let is_regional = regional::is_name(&alert.rule);
     let (problem, outage) = match condition {
         Condition::DownForUs(for_us) if is_regional => {
-            (Problem::Down(Down {}), down_zones::runs(state, check, *for_us))
+            let outage = down_zones::runs(state, check, *for_us);
+            let is_recurring = outage.is_some_and(|runs| runs.good_between > 0);
+            (down(state, Some(is_recurring)), outage)
         }
         Condition::DownForUs(for_us) => {
-            let outage = returning::failures(state, check, *for_us, returning::Awaited::Counts)
-                .or_else(|| {
-                    alert_counts::of_down_check(state, check, Some(alert.failing_since_us))
-                });
-            (Problem::Down(Down {}), outage)
+            let recurring = returning::failures(state, check, *for_us, returning::Awaited::Counts);
+            let is_recurring = recurring.is_some() && !has_stayed_down(state, check, *for_us);
+            let outage = recurring.or_else(|| {
+                alert_counts::of_down_check(state, check, Some(alert.failing_since_us))
+            });
+            (down(state, Some(is_recurring)), outage)
         }
         Condition::CertificateExpiresWithinUs(_) => {
             (Problem::Certificate(Certificate::default()), None)
@@ -105,9 +108,24 @@ pub(crate) fn of_probe_alert(
     found
 }
 
+fn down(state: &State, is_recurring: Option<bool>) -> Problem {
+    if !state.follows(Rule::FiringCause) {
+        return Problem::Down(Down::default());
+    }
+    Problem::Down(Down { is_recurring })
+}
+
+/// Whether a check has been down for `for_us` without a recovery.
+fn has_stayed_down(state: &State, check: &str, for_us: u64) -> bool {
+    state.checks.get(check).is_some_and(|check| {
+        check.verdict() == Verdict::Down
+            && check.failing_since_us.saturating_add_unsigned(for_us) <= state.now()
+    })
+}
+
 /// Gathers the evidence for an outage of one check that is over.
 pub(crate) fn of_past_outage(state: &State, alert: &AlertRecord, runs: BadRuns) -> Found {
-    let mut found = gather(state, alert, Problem::Down(Down {}), Some(runs));
+    let mut found = gather(state, alert, down(state, None), Some(runs));
     let checks = subjects::checks_of(state, &alert.namespace, alert.source());
     // A vote describes only its newest bad run, which can belong to a later outage.
     let saw_it = |v: &VoterRecord| (runs.first_us..=runs.last_us).contains(&v.last_bad_at_us);

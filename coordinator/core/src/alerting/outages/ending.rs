@@ -105,6 +105,20 @@ pub(crate) fn calm_left_us(state: &State, outage: &OutageRecord) -> Option<i64> 
     Some(calm_us(outage, check.interval_us as i64) - passed_us)
 }
 
+/// The earliest time at which an outage is over, if no run fails again. `None` without a good run.
+pub(super) fn earliest_end_us(state: &State, outage: &OutageRecord) -> Option<i64> {
+    if let Some(at_us) = judge(state, outage).ends_at_us {
+        return Some(at_us);
+    }
+    let check = subjects::check(state, subjects::of(outage))?;
+    let calm = outage.calm.filter(|calm| calm.since_us != 0)?;
+    let interval_us = check.interval_us as i64;
+    let calm_us = calm_us(outage, interval_us);
+    // Missing results delay the end, and the last result vouches for one interval.
+    let watched_at_us = calm.until_us + calm_us - calm.watched_us - interval_us;
+    Some(watched_at_us.max(calm.since_us + calm_us))
+}
+
 fn calm_us(outage: &OutageRecord, interval_us: i64) -> i64 {
     if bugs::is_active(Bug::NoTimeToCalm) {
         return 0;

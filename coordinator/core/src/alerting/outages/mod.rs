@@ -9,6 +9,7 @@
 pub(crate) mod alert_counts;
 pub(crate) mod ending;
 mod joining;
+pub mod open;
 pub mod outage;
 mod relapses;
 pub(crate) mod results;
