@@ -20,8 +20,9 @@ pub(crate) const EXTRA_KEPT: usize = 60;
 /// A good planned run drops the extra runs, unless a run has failed within this time.
 const EXTRA_KEPT_US: i64 = 10 * MINUTE_US;
 
-/// Keeps `span` if it is an extra run. Call this before the vote counts it.
-pub(super) fn keep(voter: &mut VoterRecord, span: &SlotSpan<'_>) {
+/// Keeps `span` if it is an extra run. Call this before the vote counts it. Returns the extra runs
+/// that `span` has made obsolete.
+pub(super) fn keep(voter: &mut VoterRecord, span: &SlotSpan<'_>) -> Option<Vec<ExtraResult>> {
     let at_us = span.last_us();
     if span.is_extra() {
         let planned_at_us = planned_at_us(voter);
@@ -34,10 +35,11 @@ pub(super) fn keep(voter: &mut VoterRecord, span: &SlotSpan<'_>) {
         && voter.bad_streak == 0
         && at_us - voter.last_bad_at_us > EXTRA_KEPT_US
     {
-        voter.extra_results = None;
+        return voter.extra_results.take().map(|kept| kept.runs);
     } else if let Some(kept) = &mut voter.extra_results {
         kept.planned_at_us = at_us;
     }
+    None
 }
 
 /// The kept extra runs, oldest first.

@@ -13,8 +13,8 @@ use probity_proto::v1::*;
 use super::assign::{self, SlotSpan};
 use super::conversions::{load_outcome, load_streaks, store_verdict};
 use super::zones::record;
-use super::{failures, recency, results, series, verdict, witnesses};
-use crate::state::State;
+use super::{failures, last_release, recency, results, series, verdict, witnesses};
+use crate::state::{Rule, State};
 use crate::{number_key, pair_key, pair_prefix};
 
 /// How many outcomes are kept per check and prober.
@@ -36,6 +36,7 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>, row: Option<&Repo
     let key = pair_key(&a.check, &a.prober);
     let is_late = witnesses::is_late(state, a, span.first_n);
     let is_stale = a.stale && state.assignments.get(&number_key(a.id)).is_some_and(|a| a.stale);
+    let keeps_outcomes_once = state.follows(Rule::OutcomesOnce);
     if state.voters.get(&key).is_none() {
         state.voters.put(VoterRecord {
             check: a.check.clone(),
@@ -49,14 +50,12 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>, row: Option<&Repo
     if span.last_us() < voter.last_at_us {
         return witnesses::on_former_slots(state, span);
     }
-    series::keep(voter, span, row);
-    results::keep(voter, span);
-    voter.last_reason = span.reason as i32;
-    voter.last_at_us = span.last_us();
-    if !span.is_extra() {
-        voter.last_n = last_n;
-        keep_outcome(voter, span);
+    if keeps_outcomes_once {
+        series::keep(voter, span, row);
+    } else {
+        last_release::keep_series(voter, span, row);
     }
+    keep_results(voter, span);
     if let Some(ended) = failures::note_end(voter, span, &rule) {
         state.current.ended_failures.push((a.check.clone(), ended));
     }
@@ -85,6 +84,19 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>, row: Option<&Repo
         (span.first_n + u64::from(after.saturating_sub(1))).clamp(first_timely.min(last_n), last_n);
     let seen_at_us = assign::ended_at(a, row, turned_n, (turned_n + 1).min(end_n));
     verdict::update(state, &a.check, seen_at_us, row.map_or(0, |r| r.clock_error_us));
+}
+
+/// Stores the outcomes of `span`, which the series already has the times of.
+pub(super) fn keep_results(voter: &mut VoterRecord, span: &SlotSpan<'_>) {
+    if let Some(dropped) = results::keep(voter, span) {
+        series::take_over(voter, &dropped);
+    }
+    voter.last_reason = span.reason as i32;
+    voter.last_at_us = span.last_us();
+    if !span.is_extra() {
+        voter.last_n = span.first_n + span.count - 1;
+        keep_outcome(voter, span);
+    }
 }
 
 /// Whether a check with several zones is not down.

@@ -69,4 +69,6 @@ rules! {
     Pods = 7;
     /// A `downFor` alert stores whether recurring failures fired it. No decision reads that.
     FiringCause = 7;
+    /// The series of a vote omits the outcomes that the vote has elsewhere. No decision reads it.
+    OutcomesOnce = 7;
 }
