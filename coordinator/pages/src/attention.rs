@@ -223,7 +223,7 @@ pub(crate) fn acknowledge_button(
     html! {
         @if may.publish.contains(namespace) {
             button.btn.one.ack hidden data-namespace=(namespace) data-alert=(alert.as_str()) {
-                "Acknowledge" @if is_one_of_several { " " (subject(source)) }
+                "Acknowledge" @if is_one_of_several { " the incident of " (subject(source)) }
             }
         }
     }
