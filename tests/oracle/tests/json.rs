@@ -98,10 +98,15 @@ impl Reader<'_> {
         for claim in [said.map(Claim::Is), since, failing, working] {
             self.add(subject, ("health", health), claim);
         }
-        // This one begins when enough zones fail.
-        let began = time(&status["outage"]["startedAt"]).map(Claim::FailingSince);
-        self.add(subject, ("outage", &status["outage"]), began);
-        self.read_outage(subject, &health["outage"]);
+        // The outage of a verdict begins when enough zones fail. That of an alert can be an SLO's.
+        for fields in [&status["outage"], &health["outage"]] {
+            let began = time(&fields["startedAt"]).map(Claim::FailingSince);
+            if verdict == "down" {
+                self.add(subject, ("outage", fields), began);
+            } else {
+                self.read_outage(subject.all_targets(), fields);
+            }
+        }
     }
 
     fn read_incident(&mut self, incident: &Value) {
@@ -116,10 +121,9 @@ impl Reader<'_> {
         let has_pauses = fields["relapses"] != 0;
         // The field leaves the pauses out.
         let mut length = length(&fields["seconds"]).filter(|_| !has_pauses);
-        let mut end = time(&fields["endedAt"]);
+        let end = time(&fields["endedAt"]);
         if fields["endUnseen"] == true {
-            end = None;
-            length = length.map(|least| Between(least.0, DAY_US));
+            length = Some(Between(length.map_or(0, |least| least.0), DAY_US));
         }
         let outage = Outage { start: Some(start), end, length, has_pauses, listed: None };
         self.add(subject, ("outage", fields), Some(Claim::Outage(outage)));

@@ -47,15 +47,15 @@ const EXPECTED: [(Surface, &[Kind]); 16] = [
     (Surface::IncidentTable, &[Status, Length, Target]),
     (Surface::UptimeCommand, &[Start, Length, Count, Target, Completeness]),
     (Surface::Overview, &[Status, Length, Count, Zone, Target, Completeness]),
-    (Surface::ProbePage, &[Status, Start, Length, Zone, Target]),
+    (Surface::ProbePage, &[Status, Start, Length, Count, Zone, Target]),
     (Surface::IncidentList, &[Status, Start, Length, Zone, Target]),
-    (Surface::IncidentPage, &[Status, Start, Length, Zone, Target]),
+    (Surface::IncidentPage, &[Status, Start, Length, Count, Zone, Target]),
     (Surface::UptimePage, &[Start, Length, Count, Target, Completeness]),
     (Surface::PublicPage, &[Status, Start, Length, Zone, Completeness]),
     (Surface::Feed, &[Status, Start, Length, Completeness]),
     (Surface::Badges, &[Status, Length]),
     (Surface::StatusJson, &[Status, Start, Length, Zone, Completeness]),
-    (Surface::Api, &[Status, Start, Length, Count, Target, Completeness]),
+    (Surface::Api, &[Status, Start, Length, Count, Zone, Target, Completeness]),
 ];
 
 #[derive(Default)]

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use probity_proto::times::SECOND_US;
+use probity_proto::times::{DAY_US, SECOND_US};
 
 use crate::claims::{Between, Extent, Outage, Subject};
 use crate::history::has;
@@ -84,7 +84,9 @@ impl<'a> Outages<'a> {
             }
         };
         starts.retain(|at_us| self.is_near(outage.start, Between::exactly(*at_us)));
-        ends.retain(|end| self.is_near(outage.end, *end));
+        // With "at least", the stated end is only that of the results.
+        let is_open = outage.length.is_some_and(|length| length.1 == DAY_US);
+        ends.retain(|end| is_open || self.is_near(outage.end, *end));
         if starts.is_empty() {
             return Some("no outage began then");
         } else if ends.is_empty() {
@@ -191,7 +193,10 @@ impl<'a> Outages<'a> {
     }
 
     pub(crate) fn are_listed(&self, entries: &[(Subject, Outage)]) -> bool {
-        self.paged().all(|(lane, streak)| {
+        // The public page omits an ongoing outage while it does not know the present status.
+        let is_unknown =
+            |streak: &Streak| streak.until_us == self.truth.now_us && self.truth.is_unsettled();
+        self.paged().filter(|(_, streak)| !is_unknown(streak)).all(|(lane, streak)| {
             entries.iter().any(|(subject, entry)| {
                 let from_us = entry.start.map_or(0, |start| start.0);
                 let time = Between(from_us, entry.end.map_or(self.truth.now_us, |end| end.1));

@@ -82,7 +82,6 @@ pub(crate) const PHRASES: &[(&str, &[Meaning])] = &[
     ("verdict up", &[Is(Reachable)]),
     // Starts, ends and lengths.
     ("^ since {time} until {time}", &[Start, End]),
-    ("^ since {time}", &[Start]),
     ("worse|again from {time} until {time}", &[FailingSince, End]),
     ("worse|again from {time}", &[FailingSince]),
     ("failing since {time}", &[FailingSince]),
@@ -97,8 +96,10 @@ pub(crate) const PHRASES: &[(&str, &[Meaning])] = &[
     ("has lasted {length}", &[Length]),
     ("^ {time} the first run failed", &[Start]),
     ("^ outage from|since {time} {length}", &[Start, Length]),
-    ("^ outage {time} to {time} {length}", &[Start, End, Length]),
-    ("^ outage since? {time}", &[Start]),
+    ("^ outage? {time} to {time} {length}", &[Start, End, Length]),
+    ("^ outage? {time} to at least {time}", &[Start]),
+    ("^ outage? since {time} {length}", &[Start, Length]),
+    ("^ outage? since {time}", &[Start]),
     ("outage {length}", &[Length]),
     ("start {time} duration {length}", &[Start, Length]),
     ("duration {length} so? far? notifications", &[Length]),
@@ -118,6 +119,7 @@ pub(crate) const PHRASES: &[(&str, &[Meaning])] = &[
     // Zones.
     ("good runs from {zones}", &[]),
     ("also affected? {who}", &[]),
+    ("{who} from {zones}", &[FromZones]),
     ("it works from {zones}", &[WorksFrom]),
     ("runs|still fail|fails from {zones}", &[FailsFrom]),
     ("seen from {zones}", &[FailedFrom]),

@@ -170,7 +170,11 @@ impl Reader<'_> {
             FailsFrom => Claim::FailsFrom(values.zones),
             FailsFromAll if self.is_present => Claim::FailsFrom(ALL),
             FailsFromAll => Claim::FailedFrom(ALL),
-            FromZones | FailedFrom => Claim::FailedFrom(values.zones),
+            FromZones => Claim::FailedFrom(values.zones),
+            FailedFrom => {
+                subjects = subjects.iter().map(|subject| self.widen(*subject, tokens)).collect();
+                Claim::FailedFrom(values.zones)
+            }
             WorksFrom => Claim::WorksFrom(values.zones),
             TargetsDown => {
                 subjects = subjects.into_iter().map(Subject::all_targets).collect();
@@ -186,9 +190,11 @@ impl Reader<'_> {
 
     /// An incident is named after its first alert, but its times are those of all its alerts.
     fn widen(&self, subject: Subject, tokens: &[Token]) -> Subject {
+        // The overview names only the first probe of an incident.
+        let is_row = self.surface == Surface::Overview && tokens[1].is("incident");
         if self.surface.is_report() {
             subject
-        } else if self.has_several_probes || names_several_probes(tokens) {
+        } else if self.has_several_probes || names_several_probes(tokens) || is_row {
             Subject::EVERYTHING
         } else if self.surface.is_message() {
             subject
@@ -234,7 +240,13 @@ impl Reader<'_> {
                 outage.end = Some(values.range());
                 self.period.1 = outage.end;
             }
-            Length => outage.length = Some(values.range()),
+            Length => {
+                let length = values.range();
+                outage.length = Some(length);
+                if let Some(start) = outage.start.filter(|_| outage.end.is_none()) {
+                    self.period.1 = Some(Between(start.0 + length.0, start.1 + length.1));
+                }
+            }
             Listed(extent) => outage.listed = Some(extent),
             _ => outage.has_pauses = true,
         }
@@ -254,6 +266,7 @@ impl Reader<'_> {
             _ => None,
         });
         if let Some((subject, marks)) = self.topic.zip(line.split(' ').find(is_strip)) {
+            let subject = if self.has_several_probes { Subject::EVERYTHING } else { subject };
             let claim = Claim::Strip { zone: zone.unwrap_or(0), marks: marks.replace('?', "") };
             self.found.push(Statement { subject, claim, quote: line.to_owned() });
         }

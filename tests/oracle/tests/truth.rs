@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use probity_proto::times::MINUTE_US;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
@@ -131,6 +132,14 @@ impl<'a> Truth<'a> {
             let is_meant = has(failure.targets, lane.target) && has(failure.zones, lane.zone);
             let time = failure.time.start..failure.time.end + lane.interval_us;
             failure.probe == lane.probe && is_meant && time.contains(&self.now_us)
+        })
+    }
+
+    /// Whether a prober is stopped, or has yet to repeat its runs.
+    pub(crate) fn is_unsettled(&self) -> bool {
+        let is_prober = |act| matches!(act, Act::StopProber { .. } | Act::StartProber { .. });
+        self.past_acts().filter(|(_, act)| is_prober(*act)).last().is_some_and(|(at_us, act)| {
+            matches!(act, Act::StopProber { .. }) || self.now_us - at_us < 2 * MINUTE_US
         })
     }
 

@@ -89,7 +89,9 @@ impl View<'_> {
         let now_us = self.truth.now_us;
         let runs = lane.latest(now_us, 2);
         let is_fresh = runs.last().is_some_and(|run| run.at_us >= now_us - lane.interval_us);
-        !lane.is_removed && is_fresh && runs.len() > 2 && runs.iter().all(|run| run.is_bad)
+        let has_gap =
+            runs.windows(2).any(|two| two[1].at_us - two[0].at_us >= 2 * lane.interval_us);
+        !lane.is_removed && is_fresh && !has_gap && runs.len() > 2 && runs.iter().all(|r| r.is_bad)
     }
 
     fn in_each(&self, zones: Set, is_true: impl Fn(&Lane<'_>) -> bool) -> bool {
