@@ -95,7 +95,14 @@ impl Reader<'_> {
         let zones = |field: &str| Some(named(&health[field], &ZONES)).filter(|zones| *zones != 0);
         let failing = zones("failingZones").map(Claim::FailsFrom);
         let working = zones("workingZones").map(Claim::WorksFrom);
-        for claim in [said.map(Claim::Is), since, failing, working] {
+        // The time can be that of an SLO's alert, which is about all targets.
+        let is_degraded = health["state"] == "degraded";
+        self.add(
+            if is_degraded { subject.all_targets() } else { subject },
+            ("health", health),
+            since,
+        );
+        for claim in [said.map(Claim::Is), failing, working] {
             self.add(subject, ("health", health), claim);
         }
         // The outage of a verdict begins when enough zones fail. That of an alert can be an SLO's.

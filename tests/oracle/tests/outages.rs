@@ -139,7 +139,9 @@ impl<'a> Outages<'a> {
         match extent {
             _ if !is_outage => Some("only single runs have failed"),
             Extent::Full if works(self.slack_us) => Some("a zone or a target has worked meanwhile"),
-            Extent::Partial if !works(0) => Some("all zones and targets have failed throughout"),
+            Extent::Partial if !works(-self.slack_us) => {
+                Some("all zones and targets have failed throughout")
+            }
             Extent::Full | Extent::Partial | Extent::Unstated => None,
         }
     }

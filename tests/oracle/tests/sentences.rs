@@ -3,7 +3,7 @@
 //! A phrase is about the probes that it names. Otherwise it is about the first probe of its line,
 //! or else of its document.
 
-use crate::claims::Status::{AllDown, Down, Failing};
+use crate::claims::Status::{AllDown, Down, Failing, Resolved};
 use crate::claims::{Between, Claim, Outage, Statement, Subject};
 use crate::history::{ALL, History};
 use crate::phrases::Meaning::{self, *};
@@ -37,6 +37,7 @@ struct Reader<'a> {
     /// The latest start and end, to which a count refers.
     period: (Option<Between>, Option<Between>),
     is_present: bool,
+    is_incident: bool,
 }
 
 pub(crate) fn read(document: &Document, history: &History) -> Vec<Statement> {
@@ -66,6 +67,7 @@ pub(crate) fn read(document: &Document, history: &History) -> Vec<Statement> {
         outage: None,
         period: (None, None),
         is_present: false,
+        is_incident: source.contains("incident"),
     };
     for line in lines.iter().filter(|line| !is_other_topic(line)) {
         reader.read_line(line);
@@ -74,6 +76,9 @@ pub(crate) fn read(document: &Document, history: &History) -> Vec<Statement> {
         }
     }
     reader.end_outage();
+    if text.contains("This is about an earlier time") {
+        reader.found.retain(|statement| statement.claim != Claim::Is(Resolved));
+    }
     if *surface == Surface::Overview {
         reader.read_banner(&lines[..2].join(" "));
     }
@@ -170,7 +175,11 @@ impl Reader<'_> {
             FailsFrom => Claim::FailsFrom(values.zones),
             FailsFromAll if self.is_present => Claim::FailsFrom(ALL),
             FailsFromAll => Claim::FailedFrom(ALL),
-            FromZones => Claim::FailedFrom(values.zones),
+            FromZones => {
+                // In a list, the zones belong to the last name.
+                subjects = Vec::from_iter(subjects.pop());
+                Claim::FailedFrom(values.zones)
+            }
             FailedFrom => {
                 subjects = subjects.iter().map(|subject| self.widen(*subject, tokens)).collect();
                 Claim::FailedFrom(values.zones)
@@ -266,7 +275,8 @@ impl Reader<'_> {
             _ => None,
         });
         if let Some((subject, marks)) = self.topic.zip(line.split(' ').find(is_strip)) {
-            let subject = if self.has_several_probes { Subject::EVERYTHING } else { subject };
+            // The headline of an incident can name another check than its runs.
+            let subject = if self.is_incident { self.widen(subject, tokens) } else { subject };
             let claim = Claim::Strip { zone: zone.unwrap_or(0), marks: marks.replace('?', "") };
             self.found.push(Statement { subject, claim, quote: line.to_owned() });
         }

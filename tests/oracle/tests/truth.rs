@@ -123,7 +123,7 @@ impl<'a> Truth<'a> {
     }
 
     pub(crate) fn past_acts(&self) -> impl Iterator<Item = (i64, Act)> {
-        self.history.acts.iter().copied().filter(|(at_us, _)| *at_us < self.now_us)
+        self.history.acts.iter().copied().filter(|(at_us, _)| *at_us <= self.now_us)
     }
 
     /// Whether requests of a lane could have failed in the last interval.

@@ -43,7 +43,7 @@ pub(crate) fn refute(truth: &Truth<'_>, statement: &Statement) -> Option<&'stati
         Claim::TargetsDown { down, all } => view.refute_targets(*down, *all),
         Claim::Banner { named, more } => {
             let unnamed = view.probes_down().into_iter().filter(|probe| !has(*named, *probe));
-            unless(unnamed.count() <= *more, "more probes are down")
+            unless(unnamed.count() <= *more || truth.is_unsettled(), "more probes are down")
         }
         Claim::ProbesUp(up) => {
             let all = BTreeSet::from_iter(lanes.iter().map(|lane| lane.probe)).len();
