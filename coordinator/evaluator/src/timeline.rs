@@ -160,6 +160,16 @@ impl Timeline {
         times.any(|time| time.start <= at_us + self.interval_us && at_us < time.end)
     }
 
+    /// When the last zone began to fail as a whole, within an interval after `time_us` but not
+    /// together with its start.
+    pub fn latest_onset_us(&self, time_us: Range<i64>) -> Option<i64> {
+        let later = time_us.start + self.interval_us..time_us.end + self.interval_us;
+        let of_zones = self.failures.chunk_by(|a, b| a.zone == b.zone).flat_map(|own| {
+            union(own.iter().filter(|f| f.is_of_zone()).map(|failure| failure.time_us.clone()))
+        });
+        of_zones.map(|time| time.start).filter(|start_us| later.contains(start_us)).max()
+    }
+
     /// The time of the latest run.
     pub fn latest_run_us(&self) -> Option<i64> {
         self.streaks.iter().map(|streak| streak.last_us).max()

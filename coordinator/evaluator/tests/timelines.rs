@@ -126,6 +126,15 @@ fn failure_reaches_back_across_zones_but_not_to_an_old_problem() {
 }
 
 #[test]
+fn failure_gets_worse_only_when_another_zone_begins_to_fail() {
+    for (histories, expected) in [(".xxxxxxx|....xx_x", Some(4)), (".xxxx_xx|.xxxx_xx", None)] {
+        let onset_us = timeline(histories).latest_onset_us(INTERVAL..7 * INTERVAL);
+
+        assert_eq!(onset_us.map(|at_us| at_us / INTERVAL), expected, "{histories}");
+    }
+}
+
+#[test]
 fn union_joins_periods_that_overlap() {
     let of = |histories: [&str; 2]| histories.map(|one| timeline(one).periods()).concat();
 

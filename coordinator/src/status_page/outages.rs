@@ -98,13 +98,15 @@ fn full_times(probe: &History) -> Vec<Range<i64>> {
     let mut parts = Vec::new();
     for outage in probe.outages.iter().filter(|outage| !outage.is_estimate) {
         let weight = (WHOLE as f64 * outage.down_seconds / outage.own_down_seconds()) as i64;
-        let mut own = outage.full_parts.clone();
-        if own.is_empty() && outage.own_down_seconds() >= DOWN_SHARE * outage.watched_seconds() {
-            own.extend(outage.parts());
+        let is_unmarked = outage.partial_parts.is_empty();
+        if is_unmarked && outage.own_down_seconds() < DOWN_SHARE * outage.watched_seconds() {
+            continue;
         }
-        for time in own {
-            let lasts = outage.is_ongoing && time.end == outage.end;
-            let Range { start, end } = in_us(time);
+        let partial = outage.partial_parts.iter().map(|time| (in_us(time.clone()), -1));
+        for Range { start, end } in
+            overlap(outage.parts().map(|time| (in_us(time), 1)).chain(partial), 1)
+        {
+            let lasts = outage.is_ongoing && end == outage.end.as_microsecond();
             parts.push((start..if lasts { ONGOING } else { end }, weight));
         }
     }

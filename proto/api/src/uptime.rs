@@ -50,9 +50,9 @@ pub struct DownPeriod {
     /// The periods without results, oldest first. They are not downtime.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub gaps: Vec<OutageGap>,
-    /// The times in which all runs of the target failed. Only the public status page reads them.
+    /// The times in which some runs of the target worked. Only the public status page reads them.
     #[serde(skip)]
-    pub full_parts: Vec<Range<Timestamp>>,
+    pub partial_parts: Vec<Range<Timestamp>>,
 }
 
 /// A part of an outage without results, for example during a restart of Probity.

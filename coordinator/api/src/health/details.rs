@@ -156,7 +156,8 @@ fn add_zones(health: &mut Health, state: &State, check: &CheckRecord, failing: &
         return;
     }
     for zone in zones {
-        let has_worked = zone.newest.is_some_and(|run| {
+        // After an edit, a zone has no runs yet, and keeps its vote.
+        let has_worked = zone.newest.is_none_or(|run| {
             run.last_reason() == Reason::Good && run.last_at_us > began_us.unwrap_or(0)
         });
         let list = if zone.failing_since_us.is_some() || failing.contains(zone.zone) {

@@ -19,8 +19,8 @@ pub(super) const OUTAGES_MAX: usize = 5_000;
 #[derive(Debug, Default)]
 struct Target {
     spans: Vec<DownSpan>,
-    /// The parts of the spans in which all runs failed.
-    full: Vec<DownSpan>,
+    /// The parts of the spans in which some runs worked.
+    partial: Vec<DownSpan>,
     /// The start and the end of each time without results.
     gaps_ms: BTreeSet<(i64, i64)>,
     is_ongoing: bool,
@@ -50,8 +50,7 @@ impl Outages {
         self.span_count -= target.spans.len();
         times.outages.iter().for_each(|span| span.add_to(&mut target.spans, limit));
         self.span_count += target.spans.len();
-        let full = times.full.iter().take(limit.saturating_sub(target.full.len()));
-        full.for_each(|span| span.add_to(&mut target.full, usize::MAX));
+        times.partial.iter().for_each(|span| span.add_to(&mut target.partial, limit));
         let gaps = times.gaps.iter().take(limit.saturating_sub(target.gaps_ms.len()));
         target.gaps_ms.extend(gaps.map(|gap| (gap.from_ms, gap.until_ms)));
         target.is_ongoing |= times.is_ongoing;
@@ -60,13 +59,15 @@ impl Outages {
     /// Lists the outages by target. `targets_in` says how many targets share the time of a span.
     pub(super) fn list(&self, targets_in: impl Fn(&DownSpan) -> f64) -> Vec<DownPeriod> {
         let mut all = Vec::new();
-        for (key, Target { spans, full, gaps_ms, is_ongoing }) in &self.by_target {
+        for (key, Target { spans, partial, gaps_ms, is_ongoing }) in &self.by_target {
             for parts in spans.chunk_by(|a, b| gaps_ms.contains(&(a.until_ms, b.from_ms))) {
-                let first = full.partition_point(|span| span.from_ms < parts[0].from_ms);
+                let first = partial.partition_point(|span| span.until_ms <= parts[0].from_ms);
                 let end_ms = parts[parts.len() - 1].until_ms;
-                let own = full[first..].iter().take_while(|span| span.from_ms < end_ms);
+                let own = partial[first..].iter().take_while(|span| span.from_ms < end_ms);
                 all.push(DownPeriod {
-                    full_parts: own.map(|span| date(span.from_ms)..date(span.until_ms)).collect(),
+                    partial_parts: own
+                        .map(|span| date(span.from_ms)..date(span.until_ms))
+                        .collect(),
                     target: key.clone(),
                     is_ongoing: *is_ongoing && parts.last() == spans.last(),
                     ..join_parts(parts, targets_in(&parts[0]))

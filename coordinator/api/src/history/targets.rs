@@ -7,7 +7,7 @@ use std::cmp::Ordering::{Greater, Less};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use probity_core::history::TimeCell;
+use probity_core::history::{TimeCell, Times};
 
 /// The buckets of one target.
 #[derive(Debug, Default)]
@@ -18,6 +18,8 @@ struct Target {
     last: Option<TimeCell>,
     /// The buckets with downtime.
     down: Vec<TimeCell>,
+    /// The end of its last outage. It existed until then, even if some of its results are missing.
+    failed_until_ms: i64,
 }
 
 impl Target {
@@ -27,13 +29,14 @@ impl Target {
         };
         let bucket_ms = first.index * width_ms..(first.index + 1) * width_ms;
         let within = |at_ms: i64| if bucket_ms.contains(&at_ms) { at_ms } else { bucket_ms.start };
-        Some(match self.added_ms {
+        let time_ms = match self.added_ms {
             Some(added_ms) => within(added_ms)..i64::MAX,
             None if first.index == last.index => {
                 within(created_ms)..within(created_ms) + first.watched_ms
             }
             None => bucket_ms.end - first.watched_ms..last.index * width_ms + last.watched_ms,
-        })
+        };
+        Some(time_ms.start..time_ms.end.max(self.failed_until_ms))
     }
 }
 
@@ -60,9 +63,11 @@ impl Targets {
         self.0.get(key).is_none_or(|target| target.added_ms.is_none())
     }
 
-    pub(super) fn add(&mut self, key: &str, cells: &[TimeCell]) {
+    pub(super) fn add(&mut self, key: &str, times: &Times) {
         let target = self.0.entry(key.to_owned()).or_default();
-        for cell in cells {
+        let ends_ms = times.outages.iter().map(|span| span.until_ms);
+        target.failed_until_ms = ends_ms.fold(target.failed_until_ms, i64::max);
+        for cell in &times.total {
             for (end, inwards) in [(&mut target.first, Greater), (&mut target.last, Less)] {
                 match end {
                     Some(end) if end.index == cell.index => end.watched_ms += cell.watched_ms,
@@ -71,7 +76,7 @@ impl Targets {
                 }
             }
         }
-        target.down.extend(cells.iter().filter(|cell| cell.down_ms > 0));
+        target.down.extend(times.total.iter().filter(|cell| cell.down_ms > 0));
     }
 
     /// `created_ms` is the creation of the probe.

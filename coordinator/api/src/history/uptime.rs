@@ -139,7 +139,7 @@ impl Uptime {
                     lane.labels.insert(label.clone());
                     lane.add_times(self.steps, cells);
                 }
-                self.targets.add(target, &times.total);
+                self.targets.add(target, times);
                 self.outages.add(target, times);
             }
         }

@@ -195,7 +195,7 @@ impl Selection {
             until_ms <= self.time_us.end / 1_000
         });
         times.outages.retain_mut(|span| self.cut_span(span));
-        times.full.retain_mut(|span| self.cut_span(span));
+        times.partial.retain_mut(|span| self.cut_span(span));
         times.gaps.retain_mut(|span| self.cut_span(span));
         times
     }

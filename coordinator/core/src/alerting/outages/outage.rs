@@ -21,7 +21,7 @@ use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::alerts::regional;
 use crate::alerting::{AlertSource, HasSource};
 use crate::checks::zones::record;
-use crate::checks::{self, assign};
+use crate::checks::{self, verdict};
 use crate::history::recorded::{self, Failing, Recorded};
 use crate::history::{self, REACH_US};
 use crate::slo::bad_runs;
@@ -59,6 +59,7 @@ pub fn story(state: &State, episode: &EpisodeRecord) -> Option<Story> {
     let mut story = alert_counts::story(state, episode)?;
     for before in earlier {
         story.add_earlier(alert_counts::story(state, before).unwrap_or_default());
+        story.worse_from_us = own_start_us(episode);
     }
     Some(story)
 }
@@ -66,12 +67,6 @@ pub fn story(state: &State, episode: &EpisodeRecord) -> Option<Story> {
 /// The first bad run that an alert itself has counted. Its outage can be older.
 pub(crate) fn own_start_us(episode: &EpisodeRecord) -> Option<i64> {
     history::time_of(episode).map(|time| time.start)
-}
-
-/// When an outage that began at `start_us` grew into the failure of this alert, if that was later.
-pub(crate) fn worse_from_us(episode: &EpisodeRecord, start_us: i64) -> Option<i64> {
-    let interval_us = episode.outage?.interval_us;
-    own_start_us(episode).filter(|at_us| *at_us > start_us.saturating_add_unsigned(interval_us))
 }
 
 /// The outage of an episode as far as the episode itself knows it.
@@ -193,6 +188,8 @@ fn from_record(
         story.unrecovered_zones.extend(unrecovered_zones(state, episode, &check, &recorded));
         let whole = recorded.timeline.failures().iter().filter(|failure| failure.is_of_zone());
         story.failed_zones.extend(whole.map(|failure| recorded.zones[failure.zone].clone()));
+        let onset_us = recorded.timeline.latest_onset_us(start_us..start);
+        story.worse_from_us = story.worse_from_us.max(onset_us);
         let runs = Runs::Recorded(recorded.timeline);
         story.add_part(Part { check, time_us: start_us..end, runs }, periods);
     }
@@ -206,10 +203,10 @@ fn by_quorum(recorded: Recorded, failed_us: i64) -> Recorded {
     if agreed.fails_near(failed_us) { Recorded { timeline: agreed, ..recorded } } else { recorded }
 }
 
-/// The verdict decides whether a zone without a prober still counts as failing.
+/// The verdict decides whether a zone still fails that has no prober, or no longer counts.
 fn mark_former_zones(state: &State, check: &str, recorded: &mut Recorded) {
     for (position, zone) in recorded.zones.iter().enumerate() {
-        let mut open = assign::of_check(state, check).filter(|a| a.until_us == 0);
+        let mut open = verdict::counting(state, check);
         if !open.any(|a| record::zone_of(state, &a.prober) == zone) {
             recorded.timeline.add_former_zone(position);
         }

@@ -130,6 +130,8 @@ pub struct Story {
     parts: Vec<Part>,
     pub(super) status: Status,
     pub(super) awaits_confirmation: bool,
+    /// When an older failure grew into that of the alert.
+    pub(crate) worse_from_us: Option<i64>,
     /// The zones that failed as a whole at some time.
     pub(crate) failed_zones: BTreeSet<String>,
     /// The zones that failed in their latest results.

@@ -199,7 +199,8 @@ fn from_evidence(
     let (mut facts, rollback) =
         around.map(|c| context::describe(c, changed_us, episode.fired_at_us)).unwrap_or_default();
     if began_us.is_some() {
-        facts.push(FactKind::Since.with(since(episode, start_us, outage, state, zone)));
+        let text = since(episode, start_us, outage, story.worse_from_us, state, zone);
+        facts.push(FactKind::Since.with(text));
     }
     if episode.reported_late {
         let late = "the runs were reported after the outage, so this alert sent no message";

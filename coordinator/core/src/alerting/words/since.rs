@@ -4,7 +4,7 @@ use probity_proto::times::LocalTime;
 use probity_proto::v1::*;
 
 use super::clock;
-use crate::alerting::outages::outage::{self, Outage};
+use crate::alerting::outages::outage::Outage;
 use crate::state::State;
 
 /// Says when a problem began, when it grew or last came back, and when it ended.
@@ -12,6 +12,7 @@ pub(super) fn since(
     episode: &EpisodeRecord,
     start_us: i64,
     outage: Option<Outage>,
+    worse_from_us: Option<i64>,
     state: &State,
     zone: LocalTime<'_>,
 ) -> String {
@@ -27,8 +28,8 @@ pub(super) fn since(
     if let Some(outage) = outage.filter(|outage| outage.relapses > 0) {
         return format!("{first}; again from {}", moment(outage.latest_start_us));
     }
-    match outage::worse_from_us(episode, start_us) {
-        Some(at_us) => format!("{first}; worse from {}", moment(at_us)),
+    match worse_from_us.map(moment).filter(|worse| *worse != first) {
+        Some(worse) => format!("{first}; worse from {worse}"),
         None => first,
     }
 }

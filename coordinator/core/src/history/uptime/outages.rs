@@ -13,8 +13,8 @@ pub(super) struct Outages {
     pub(super) gaps_us: Vec<Range<i64>>,
     /// Whether a further bad run would continue the last one.
     pub(super) is_ongoing: bool,
-    /// Whether the parts in which all runs failed are stored too.
-    pub(super) has_full_parts: bool,
+    /// Whether the parts in which some runs worked are stored too.
+    pub(super) marks_partial: bool,
 }
 
 impl Outages {
@@ -27,13 +27,14 @@ impl Outages {
             is_ongoing: times_us.last().is_some_and(|last| {
                 whole().any(|f| f.time_us.end > last.start && timeline.is_ongoing(f))
             }),
-            has_full_parts: true,
+            marks_partial: true,
             times_us,
         }
     }
 
-    pub(super) fn contain(&self, at_us: i64) -> bool {
+    /// The start of the outage that contains a time.
+    pub(super) fn start_of(&self, at_us: i64) -> Option<i64> {
         let position = self.times_us.partition_point(|time| time.end <= at_us);
-        self.times_us.get(position).is_some_and(|time| time.start <= at_us)
+        self.times_us.get(position).map(|time| time.start).filter(|start_us| *start_us <= at_us)
     }
 }

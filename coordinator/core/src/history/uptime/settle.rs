@@ -44,6 +44,17 @@ impl<'a> Counted<'a> {
         let interval_us = latest.map_or(0, |streak| streak.until_us.abs_diff(streak.last_us));
         Counted { streaks, standing, outages: Outages::of(&Timeline::of(converted, interval_us)) }
     }
+
+    /// Whether a zone has worked within a time, and has had no result since (rule R15).
+    fn has_silent_good_zone(&self, time_us: Range<i64>) -> bool {
+        let begun =
+            || self.streaks.iter().zip(&self.standing).filter(|(_, t)| t.start < time_us.end);
+        begun().any(|(good, own)| {
+            good.outcome != Outcome::Bad
+                && good.last_us > time_us.start
+                && !begun().any(|(other, time)| other.zone == good.zone && time.end > own.end)
+        })
+    }
 }
 
 /// Settles what is old enough, and takes the times of one tier out of the record.
@@ -134,12 +145,14 @@ fn count(times: &mut Times, tier: Tier, counted: &Counted<'_>, time_us: Range<i6
         // This limits the work after a long pause.
         let period_ms = pair[0].max(pair[1] - tier.span_us_max) / 1_000..pair[1] / 1_000;
         let down_ms = count_period(times, tier, own.map(|(streak, _)| streak), &period_ms);
-        let Some(down_ms) = down_ms.filter(|_| outages.contain(pair[0])) else { continue };
+        let Some((down_ms, began_us)) = down_ms.zip(outages.start_of(pair[0])) else { continue };
         let span = DownSpan { from_ms: period_ms.start, until_ms: period_ms.end, down_ms };
         span.add_to(&mut times.outages, OUTAGES_MAX);
-        let is_full = down_ms == period_ms.end - period_ms.start;
-        if is_full && outages.has_full_parts && times.full.len() < OUTAGES_MAX {
-            span.add_to(&mut times.full, usize::MAX);
+        if outages.marks_partial
+            && (down_ms < span.until_ms - span.from_ms
+                || counted.has_silent_good_zone(began_us..pair[1]))
+        {
+            span.add_to(&mut times.partial, OUTAGES_MAX);
         }
     }
     // Each gap that has begun is added in full, because the bad run before it is then dropped.
@@ -303,7 +316,21 @@ mod tests {
         let times = read_open(&record, Tier::HOURS, HOUR_US);
 
         assert_eq!(times.outages, [DownSpan { from_ms: 0, until_ms: 200_000, down_ms: 110_000 }]);
-        assert_eq!(times.full, [DownSpan { from_ms: 80_000, until_ms: 100_000, down_ms: 20_000 }]);
+        let partial = times.partial.iter().map(|span| [span.from_ms, span.until_ms]);
+        assert_eq!(Vec::from_iter(partial), [[0, 80_000], [100_000, 200_000]]);
+    }
+
+    #[test]
+    fn silent_zone_keeps_an_outage_partial_only_if_it_has_worked_in_it() {
+        for (last_good_s, expected) in [(50, [10_000, 100_000]), (8, [10_000, 13_000])] {
+            let record = record_of(&[(Bad, 10, 100)]);
+            let record = with(record, streak([b"b", b"us"], Good, [0, last_good_s]));
+
+            let times = read_open(&record, Tier::HOURS, HOUR_US);
+
+            let partial = times.partial.iter().map(|span| [span.from_ms, span.until_ms]);
+            assert_eq!(Vec::from_iter(partial), [expected]);
+        }
     }
 
     #[test]

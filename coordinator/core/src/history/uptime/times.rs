@@ -12,7 +12,7 @@ const TOTAL: u8 = b't';
 const ZONE: u8 = b'z';
 const OUTAGES: u8 = b'o';
 const GAPS: u8 = b'g';
-const FULL: u8 = b'f';
+const PARTIAL: u8 = b'p';
 
 /// The times of one bucket. A bucket can have several cells, which readers add up.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -64,8 +64,8 @@ pub struct Times {
     pub zones: BTreeMap<String, Vec<TimeCell>>,
     /// An outage can go on in the next part.
     pub outages: Vec<DownSpan>,
-    /// The parts of `outages` in which all runs failed. Releases up to 0.6.0 stored none.
-    pub full: Vec<DownSpan>,
+    /// The parts of `outages` in which some runs worked. Releases up to 0.6.0 stored none.
+    pub partial: Vec<DownSpan>,
     /// The periods without results within an outage. They have no downtime.
     pub gaps: Vec<DownSpan>,
     /// Whether the last of `outages` still lasts. This is not stored.
@@ -87,7 +87,7 @@ impl Times {
             match name {
                 [LANE, TOTAL] => times.total.extend(unpack(rows).map(cell)),
                 [LANE, OUTAGES] => times.outages.extend(unpack(rows).map(span)),
-                [LANE, FULL] => times.full.extend(unpack(rows).map(span)),
+                [LANE, PARTIAL] => times.partial.extend(unpack(rows).map(span)),
                 [LANE, GAPS] => times.gaps.extend(unpack(rows).map(span)),
                 [LANE, ZONE, label @ ..] => {
                     let label = String::from_utf8_lossy(label).into_owned();
@@ -106,7 +106,9 @@ impl Times {
         for (label, cells) in &self.zones {
             put_lane(&mut out, &[&[LANE, ZONE], label.as_bytes()].concat(), cells.iter().map(row));
         }
-        for (name, spans) in [(OUTAGES, &self.outages), (GAPS, &self.gaps), (FULL, &self.full)] {
+        for (name, spans) in
+            [(OUTAGES, &self.outages), (GAPS, &self.gaps), (PARTIAL, &self.partial)]
+        {
             let rows = spans.iter().map(|span| [span.from_ms, span.until_ms, span.down_ms]);
             put_lane(&mut out, &[LANE, name], rows);
         }
