@@ -5,9 +5,10 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
+use probity_core::alerting::failure::HasFailure;
 use probity_core::alerting::incidents::{self, Incident};
 use probity_core::alerting::outage::{Outage, Status};
-use probity_core::alerting::{context, news, words};
+use probity_core::alerting::{AlertSource, HasSource, context, news, words};
 use probity_core::checks::details;
 use probity_core::{State, checks, maintenance, pair_prefix, resource_key, slo};
 use probity_pages::surroundings::{Event, EventKind, Surroundings};
@@ -61,7 +62,12 @@ fn fine_neighbours(state: &State, down: &CheckRecord) -> Vec<String> {
     let others = state.checks.prefix(&key::prefix(&[&down.namespace])).take(CHECKS_MAX);
     let up = others.filter(|check| check.verdict() == Verdict::Up && check.probe != down.probe);
     let same = up.filter(|check| peer(check).as_ref() == Some(&address));
-    same.map(|check| check.probe.clone()).collect::<BTreeSet<_>>().into_iter().collect()
+    let mut names = BTreeSet::from_iter(same.map(|check| check.probe.clone()));
+    names.retain(|probe| {
+        let mut all = checks::records_of_probe(state, &down.namespace, probe).take(CHECKS_MAX);
+        all.all(|check| check.verdict() != Verdict::Down)
+    });
+    names.into_iter().collect()
 }
 
 /// A game day, as an event in a chart.
@@ -124,7 +130,13 @@ pub(crate) fn incident_event(
     outage: Option<Outage>,
 ) -> Option<Event> {
     // An alert that was taken over speaks of the later outage.
-    let name = words::of(state, own.iter().min_by_key(|e| e.continued_in != 0)?).label;
+    let named = own.iter().min_by_key(|e| (e.continued_in != 0, !e.is_ongoing()))?;
+    let mut name = words::of(state, named).label;
+    let targets = own.iter().filter(|e| matches!(e.source(), AlertSource::Probe { .. }));
+    let targets = BTreeSet::from_iter(targets.map(|episode| &episode.slo)).len();
+    if targets > 1 {
+        name += &format!("; {targets} targets in all");
+    }
     let (lead, opened_at_us) = (incident.lead(), incident.opened_at_us());
     Some(Event {
         kind: if outage.is_some() { EventKind::Incident } else { EventKind::Warning },

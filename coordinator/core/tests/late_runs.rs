@@ -74,6 +74,11 @@ fn outage_that_a_lone_prober_saw_is_told_after_the_others_have_returned() {
 
         assert_eq!(count_tickets(&world), 1, "{returned:?}");
         assert_eq!(world.state.episodes.iter().filter(|e| e.reported_late).count(), 1);
+        for incident in probity_core::alerting::incidents::all(&world.state).values() {
+            let outage = incident.outage(&world.state);
+            let is_ticket = incident.own().any(|e| e.labels["alertname"] == "ProbityPastOutage");
+            assert!(!is_ticket || outage.is_some_and(|o| o.good_us.is_some()), "{outage:?}");
+        }
     }
 }
 

@@ -184,6 +184,12 @@ impl Timeline {
         self
     }
 
+    /// Leaves out the single errors that begin after `at_us`.
+    pub fn without_errors_after(mut self, at_us: i64) -> Timeline {
+        self.failures.retain(|failure| failure.time_us.start <= at_us || failure.is_of_zone());
+        self
+    }
+
     fn of_failing_zones(&self) -> impl Iterator<Item = &Streak> + Clone {
         let zones = BTreeSet::from_iter(self.failures.iter().map(|failure| failure.zone));
         self.streaks.iter().filter(move |streak| zones.contains(&streak.zone))

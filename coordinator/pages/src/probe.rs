@@ -270,7 +270,7 @@ fn head(site: &Site, view: &ProbePage, began: Timestamp) -> Head {
         }
         @if let Some(zones) = health.uncounted() { " " (capitalized(&text(&zones))) "." }
         @if let (HealthState::Recovering, Some(at)) = (&health.state, health.until) {
-            " Its incident closes at " (moment(at, now)) " at the earliest."
+            " Its alert closes at " (moment(at, now)) " at the earliest."
         } @else if alert.as_ref().is_some_and(Handling::has_recovered) {
             " An alert about its last failure still fires."
         }

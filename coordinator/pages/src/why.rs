@@ -49,7 +49,8 @@ impl Steps {
         let now = site.now();
         let run = why.check.as_ref().and_then(|check| check.failure.as_ref());
         html! {
-            h2 { "Latest failure" }
+            // Without a check, the details are those that the alert has stored.
+            h2 { @if why.check.is_some() { "Latest failure" } @else { "Failure when the alert fired" } }
             @if self.failure.is_empty() { p.dim { "No details of a failed run are stored." } }
             dl.steps {
                 (entries(&self.failure))

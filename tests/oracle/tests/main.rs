@@ -135,8 +135,9 @@ fn each_statement_is_true() {
         for _ in 0..std::thread::available_parallelism().map_or(1, usize::from) {
             scope.spawn(|| {
                 while let Some(seed) = seeds.lock().ok().and_then(|mut seeds| seeds.next()) {
-                    let run = std::panic::AssertUnwindSafe(|| run(seed, &runtime, &report));
-                    assert!(std::panic::catch_unwind(run).is_ok(), "seed {seed} has panicked");
+                    let one =
+                        std::thread::scope(|s| s.spawn(|| run(seed, &runtime, &report)).join());
+                    assert!(one.is_ok(), "seed {seed} has panicked");
                 }
             });
         }

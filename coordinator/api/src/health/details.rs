@@ -6,7 +6,7 @@ use probity_api::{AlertTrigger, Health, HealthReason, HealthState};
 use probity_core::alerting::{self, open, outage};
 use probity_core::checks::zones::view::{self, Condition};
 use probity_core::verdict::{self, Finding};
-use probity_core::{State, maintenance};
+use probity_core::{State, history, maintenance};
 use probity_proto::reason::Class;
 use probity_proto::v1::{CheckRecord, Reason, Verdict};
 use probity_proto::zone;
@@ -33,7 +33,10 @@ pub(crate) fn describe(assessor: &mut Assessor, state: &State, check: &CheckReco
             }
         }
         HealthState::Up if check.verdict() == Verdict::Up => {
-            health.since = time(check.verdict_since_us);
+            // The verdict can date from the recovery of another zone.
+            let down = history::down_times(state, check).zones.into_values().flatten();
+            let ends_us = down.map(|time| time.end).filter(|end_us| *end_us <= state.now());
+            health.since = time(ends_us.fold(check.verdict_since_us, i64::max));
         }
         HealthState::Paused => {
             health.until = maintenance::pause_of_check(state, check).and_then(|w| time(w.end_us));

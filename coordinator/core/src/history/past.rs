@@ -22,9 +22,9 @@ pub(crate) const REACH_US: i64 = 15 * MINUTE_US;
 /// not about runs.
 pub(crate) fn time_of(episode: &EpisodeRecord) -> Option<Range<i64>> {
     let first = episode.earlier_outages.first().or(episode.outage.as_ref())?;
-    let ends = [episode.over_at_us, episode.resolved_at_us].into_iter();
-    let end_us = ends.filter(|at_us| *at_us != 0 && !episode.calming).min();
-    Some(first.first_us..end_us.unwrap_or(i64::MAX))
+    let mut ends = [episode.over_at_us, episode.resolved_at_us].into_iter();
+    let end_us = ends.find(|at_us| *at_us != 0 && !episode.calming);
+    Some(first.first_us..end_us.map_or(i64::MAX, |at_us| at_us + 1))
 }
 
 /// The times whose streaks a check needs.

@@ -106,6 +106,19 @@ fn impact_counts_the_runs_since_the_time_beside_it() {
 }
 
 #[test]
+fn only_a_confirmed_failure_in_the_recovery_period_lengthens_the_outage() {
+    for (again_s, length) in [(10, "1 min"), (20, "2 min 20 s, on and off")] {
+        let mut places = Places::healthy(&["fra"], shop());
+        for (failing, seconds) in [(&["fra"][..], 60), (&[], 60), (&["fra"], again_s), (&[], 900)] {
+            places.fail(failing);
+            places.run(seconds);
+        }
+
+        assert_eq!(first_incident(&places.world).length_text(), length);
+    }
+}
+
+#[test]
 fn check_is_down_only_since_enough_zones_fail() {
     let mut places = Places::healthy(&THREE, shop());
     places.fail(&["fra"]);

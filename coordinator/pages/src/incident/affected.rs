@@ -32,9 +32,13 @@ pub(super) fn affected(all: &[Affected], left_out: usize) -> Markup {
 }
 
 fn row(one: &Affected) -> Markup {
-    let (shape, state) = match one.episode.outage.as_ref().map(|outage| &outage.state) {
+    let outage = one.episode.outage.as_ref();
+    let (shape, state) = match outage.map(|outage| &outage.state) {
         Some(OutageState::Failing) => (Mark::Down, "failing"),
         Some(OutageState::Recovered) => (Mark::Past, "recovering"),
+        Some(OutageState::Ended) if outage.is_some_and(|outage| outage.end_unseen) => {
+            (Mark::Past, "ended, and its recovery was not seen")
+        }
         Some(OutageState::Ended) => (Mark::Past, "recovered"),
         Some(OutageState::Unknown | OutageState::Other(_)) => (Mark::Unknown, "no data"),
         None if one.episode.resolved_at.is_some() => (Mark::Past, "resolved"),

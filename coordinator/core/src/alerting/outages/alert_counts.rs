@@ -5,6 +5,7 @@
 
 use probity_evaluator::timeline::Period;
 use probity_proto::check::CheckName;
+use probity_proto::v1::alert_evidence::{PastOutage, Problem};
 use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::*;
 
@@ -58,6 +59,18 @@ pub(super) fn story(state: &State, episode: &EpisodeRecord) -> Option<Story> {
 /// The periods of the alerts that a later incident took over under command version 2.
 pub(super) fn left_behind(episode: &EpisodeRecord) -> Story {
     of_counts(episode, &episode.left_outages)
+}
+
+/// The outage that a ticket reports after its end.
+pub(super) fn reported_late(state: &State, episode: &EpisodeRecord) -> Story {
+    let mut story = Story::default();
+    let problem = episode.evidence.as_ref().and_then(|evidence| evidence.problem.as_ref());
+    if let Some(Problem::PastOutage(PastOutage { from_us, until_us })) = problem {
+        let first_us = state.calendar().log_us(*from_us);
+        let last_us = first_us + (until_us - from_us);
+        story.add_periods([period(&BadRuns { first_us, last_us, ..BadRuns::default() })]);
+    }
+    story
 }
 
 /// The latest period of an episode, without a look at the present.

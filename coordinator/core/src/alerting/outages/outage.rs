@@ -42,6 +42,7 @@ pub fn of_all(state: &State, episodes: &[&EpisodeRecord]) -> Story {
     for episode in own {
         whole.add(story(state, episode).unwrap_or_default());
         whole.add(alert_counts::left_behind(episode));
+        whole.add(alert_counts::reported_late(state, episode));
     }
     // An alert that a later incident took over under command version 2 does not date its start.
     for episode in episodes.iter().filter(|episode| episode.continued_in != 0) {
@@ -148,7 +149,8 @@ fn from_record(
     earlier: &[&EpisodeRecord],
 ) -> Option<Story> {
     let start = own_start_us(episode)?;
-    let mut end = history::time_of(last_successor(state, episode))?.end;
+    let last = last_successor(state, episode);
+    let mut end = history::time_of(last)?.end;
     if bugs::is_active(Bug::ClosedIncidentGrows) && episode.resolved_at_us == 0 {
         end = i64::MAX;
     }
@@ -177,6 +179,10 @@ fn from_record(
     let mut failing_checks = BTreeSet::new();
     for (check, mut recorded) in all {
         recorded.timeline = recorded.timeline.since(start_us);
+        if last.resolved_at_us != 0 {
+            // A stray error in the recovery period does not lengthen the outage.
+            recorded.timeline = recorded.timeline.without_errors_after(last.resolved_at_us);
+        }
         if episode.is_ongoing() {
             mark_former_zones(state, &check, &mut recorded);
         }

@@ -32,9 +32,9 @@ impl Outages {
         }
     }
 
-    /// The start of the outage that contains a time.
-    pub(super) fn start_of(&self, at_us: i64) -> Option<i64> {
+    /// The outage that contains a time.
+    pub(super) fn find(&self, at_us: i64) -> Option<&Range<i64>> {
         let position = self.times_us.partition_point(|time| time.end <= at_us);
-        self.times_us.get(position).map(|time| time.start).filter(|start_us| *start_us <= at_us)
+        self.times_us.get(position).filter(|time| time.start <= at_us)
     }
 }

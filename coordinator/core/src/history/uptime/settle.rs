@@ -45,14 +45,18 @@ impl<'a> Counted<'a> {
         Counted { streaks, standing, outages: Outages::of(&Timeline::of(converted, interval_us)) }
     }
 
-    /// Whether a zone has worked within a time, and has had no result since (rule R15).
-    fn has_silent_good_zone(&self, time_us: Range<i64>) -> bool {
-        let begun =
-            || self.streaks.iter().zip(&self.standing).filter(|(_, t)| t.start < time_us.end);
-        begun().any(|(good, own)| {
-            good.outcome != Outcome::Bad
-                && good.last_us > time_us.start
-                && !begun().any(|(other, time)| other.zone == good.zone && time.end > own.end)
+    /// Whether a zone has no result at `at_us`, and the result before or after that is a good one
+    /// within the outage (rule R15).
+    fn has_silent_good_zone(&self, at_us: i64, outage_us: &Range<i64>) -> bool {
+        let all = || self.streaks.iter().zip(&self.standing);
+        let mut good = all().filter(|(streak, _)| streak.outcome != Outcome::Bad);
+        good.any(|(good, own)| {
+            let silence = own.end.min(at_us)..own.start.max(at_us + 1);
+            good.last_us > outage_us.start
+                && own.start < outage_us.end
+                && !all().any(|(other, time)| {
+                    other.zone == good.zone && time.start < silence.end && silence.start < time.end
+                })
         })
     }
 }
@@ -145,12 +149,12 @@ fn count(times: &mut Times, tier: Tier, counted: &Counted<'_>, time_us: Range<i6
         // This limits the work after a long pause.
         let period_ms = pair[0].max(pair[1] - tier.span_us_max) / 1_000..pair[1] / 1_000;
         let down_ms = count_period(times, tier, own.map(|(streak, _)| streak), &period_ms);
-        let Some((down_ms, began_us)) = down_ms.zip(outages.start_of(pair[0])) else { continue };
+        let Some((down_ms, outage_us)) = down_ms.zip(outages.find(pair[0])) else { continue };
         let span = DownSpan { from_ms: period_ms.start, until_ms: period_ms.end, down_ms };
         span.add_to(&mut times.outages, OUTAGES_MAX);
         if outages.marks_partial
             && (down_ms < span.until_ms - span.from_ms
-                || counted.has_silent_good_zone(began_us..pair[1]))
+                || counted.has_silent_good_zone(pair[0], outage_us))
         {
             span.add_to(&mut times.partial, OUTAGES_MAX);
         }
@@ -318,6 +322,19 @@ mod tests {
         assert_eq!(times.outages, [DownSpan { from_ms: 0, until_ms: 200_000, down_ms: 110_000 }]);
         let partial = times.partial.iter().map(|span| [span.from_ms, span.until_ms]);
         assert_eq!(Vec::from_iter(partial), [[0, 80_000], [100_000, 200_000]]);
+    }
+
+    #[test]
+    fn zone_that_returns_with_a_good_run_keeps_an_outage_partial() {
+        for (outcome, expected) in [(Good, &[[10_000, 100_000]][..]), (Bad, &[])] {
+            let record = record_of(&[(Bad, 10, 100)]);
+            let record = with(record, streak([b"b", b"us"], outcome, [50, 95]));
+
+            let times = read_open(&record, Tier::HOURS, HOUR_US);
+
+            let partial = times.partial.iter().map(|span| [span.from_ms, span.until_ms]);
+            assert_eq!(Vec::from_iter(partial), expected);
+        }
     }
 
     #[test]
