@@ -53,7 +53,7 @@ pub(crate) fn pack(spec: &AssignmentSpec) -> Packed {
 }
 
 /// Counts the copies of drills. They have higher ids than all real assignments.
-pub(crate) fn count_copies(all: &BTreeMap<u64, Assignment>) -> usize {
+pub(crate) fn count_copies(all: &BTreeMap<u64, Box<Assignment>>) -> usize {
     all.values().rev().take_while(|assignment| assignment.is_copy).count()
 }
 

@@ -80,8 +80,8 @@ pub(crate) struct Health(Arc<Mutex<Shown>>);
 #[derive(Debug, Clone, Default)]
 struct Shown {
     prober: String,
-    /// Finished runs by "namespace/probe".
-    runs: BTreeMap<String, Runs>,
+    /// Finished runs by "namespace/probe". The boxes keep the unused room of the tree small.
+    runs: BTreeMap<Box<str>, Box<Runs>>,
     spool: (u64, u64, u64),
     assignments: usize,
     connected: bool,
@@ -109,8 +109,8 @@ pub(crate) enum LookOutcome {
 /// Finished runs of one probe.
 #[derive(Debug, Clone, Default)]
 struct Runs {
-    /// The number of runs for each reason. The key is the numeric value of the reason.
-    reasons: BTreeMap<i32, u64>,
+    /// The number of runs for each reason. Most probes have one entry.
+    reasons: Vec<(Reason, u64)>,
     /// The number of runs in each duration bucket, without missed runs. The last bucket has no
     /// upper bound.
     buckets: [u64; BUCKETS_US.len() + 1],
@@ -168,10 +168,16 @@ impl Health {
             "other"
         };
         if !shown.runs.contains_key(probe) {
-            shown.runs.insert(probe.to_owned(), Runs::default());
+            shown.runs.insert(probe.into(), Box::default());
         }
         let Some(runs) = shown.runs.get_mut(probe) else { return };
-        *runs.reasons.entry(reason as i32).or_default() += 1;
+        match runs.reasons.binary_search_by_key(&reason, |(known, _)| *known) {
+            Ok(place) => runs.reasons[place].1 += 1,
+            Err(place) => {
+                runs.reasons.reserve_exact(1);
+                runs.reasons.insert(place, (reason, 1));
+            }
+        }
         if reason.class() != Class::Missed {
             runs.buckets[BUCKETS_US.partition_point(|bound| *bound < duration_us)] += 1;
             runs.sum_us += duration_us;
@@ -201,8 +207,7 @@ impl Health {
         let (mut out, prober) = (Scrape::default(), shown.prober.as_str());
         let mut counts = Vec::new();
         for (probe, runs) in &shown.runs {
-            for (number, count) in &runs.reasons {
-                let reason = probity_proto::reason::from_number(*number);
+            for (reason, count) in &runs.reasons {
                 counts.push((names(probe), reason.class().label(), reason.label(), *count));
             }
         }

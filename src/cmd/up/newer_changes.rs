@@ -43,7 +43,8 @@ pub(super) struct Written {
     pub(super) slo: Option<ResourceKey>,
 }
 
-type AllWritten = Arc<BTreeMap<String, Written>>;
+/// The boxes keep the unused room of the tree small.
+type AllWritten = Arc<BTreeMap<String, Box<Written>>>;
 
 /// What the last apply had in its files.
 #[derive(Default, Serialize, Deserialize)]
@@ -96,7 +97,7 @@ impl NewerChanges {
     }
 
     pub(super) fn set_files(&mut self, parsed: Parsed) {
-        let mut all: BTreeMap<String, Written> = BTreeMap::new();
+        let mut all: BTreeMap<String, Box<Written>> = BTreeMap::new();
         for one in parsed.resources {
             let owner = owned_slo::owner(&one.resource).map(str::to_owned);
             let Resource { kind, namespace, name, document_json: document, .. } = one.resource;
@@ -106,7 +107,7 @@ impl NewerChanges {
             if let Some(probe) = owner.and_then(|owner| all.get_mut(&owner)) {
                 probe.slo = Some(key);
             } else {
-                all.insert(own, Written { key, file: one.file, document, slo: None });
+                all.insert(own, Box::new(Written { key, file: one.file, document, slo: None }));
             }
         }
         self.written = Arc::new(all);
@@ -182,7 +183,7 @@ impl NewerChanges {
         loop {
             let revision = resources_revision(node);
             let differing = self.differing(node).await?;
-            let all = Vec::from_iter(differing.keys().map(|id| &self.written[id]));
+            let all = Vec::from_iter(differing.keys().map(|id| &*self.written[id]));
             let line = |own: &[&Written]| {
                 let text = format!("what runs differs from the files: {}", names(own));
                 (own[0].key.namespace.clone(), text)
