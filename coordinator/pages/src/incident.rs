@@ -187,17 +187,20 @@ fn buttons(site: &Site, view: &Incident) -> Markup {
 fn explain(view: &Incident) -> Why {
     let episode = &view.episode.status;
     let step = AlertStep { holds: view.whole.status.held_by.clone(), ..AlertStep::from(episode) };
-    let why = Why::of_alerts(vec![step]);
-    let Some(probe) = &view.probe else { return why };
+    let Some(probe) = &view.probe else { return Why::of_alerts(vec![step]) };
+    // The page is about all targets of the probe, like its headline.
+    let whole = view.whole.status.outage_of(&probe.metadata.namespace, &probe.metadata.name);
+    let why = Why::of_alerts(vec![AlertStep { outage: whole.cloned().or(step.outage), ..step }]);
     if view.is_over() {
         return why;
     }
-    if let AlertSource::Probe { target, .. } = AlertSource::parse(&episode.slo)
-        && !target.is_empty()
-    {
-        return why.with_probe(probe, Some(target));
+    let source = AlertSource::parse(&episode.slo);
+    let target = if let AlertSource::Probe { target, .. } = source { target } else { "" };
+    let mut why = why.with_probe(probe, Some(target).filter(|key| !key.is_empty()));
+    if let Some(check) = &mut why.check {
+        check.health.outage = None;
     }
-    why.with_probe(probe, None)
+    why
 }
 
 fn cause(site: &Site, view: &Incident, why: &Why, steps: &Steps) -> Markup {

@@ -10,9 +10,10 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 use maud::{Markup, html};
-use probity_api::why::{AlertStep, Why};
+use probity_api::why::{AlertStep, Topic, Why};
 use probity_api::{
-    Alert, Check, Episode, Health, HealthState, History, List, Object, Outcome, Probe, Slo,
+    Alert, Check, Episode, FactKind, Health, HealthState, History, List, Object, Outcome, Probe,
+    Slo,
 };
 use probity_proto::alert_source::AlertSource;
 use probity_proto::text::{printable, printable_lines};
@@ -133,7 +134,13 @@ pub fn probe(site: &Site, view: &ProbePage) -> String {
     let began = start_of_data(&view.hours, view.probe.metadata.created_at);
     let keeps_chart = view.keeps_history && view.chosen.step_seconds == 0;
     let why = view.explain();
-    let steps = Steps::of(site, &why);
+    let mut steps = Steps::of(site, &why);
+    // The headline of `describe` names the target that the rows are about.
+    if let Some(key) = why.check.as_ref().and_then(|check| check.target.clone())
+        && probe.check_count > 1
+    {
+        steps.evaluation.insert(0, (Topic::Fact(FactKind::Target), key));
+    }
     let main = html! {
         (result_area("result"))
         (buttons::pause_dialog(&site.may, &view.probe.metadata))

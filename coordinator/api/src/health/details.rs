@@ -129,7 +129,10 @@ fn add_recovery(health: &mut Health, assessor: &mut Assessor, state: &State, che
     let Some(latest) = alerts.iter().max_by_key(|a| (a.last_bad_us, -a.outage.start_us)) else {
         return;
     };
-    add_outage(health, latest);
+    // The outage of an alert on all targets can go on without this one.
+    if latest.outage.status.is_over() {
+        add_outage(health, latest);
+    }
     // A bad run that was too rare to renew the alert is still the last failure.
     let failed_us = counted_votes(state, check).map(|voter| voter.last_bad_at_us).max();
     let failed_us = failed_us.unwrap_or(0);
