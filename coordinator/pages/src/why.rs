@@ -50,7 +50,10 @@ impl Steps {
         let run = why.check.as_ref().and_then(|check| check.failure.as_ref());
         html! {
             // Without a check, the details are those that the alert has stored.
-            h2 { @if why.check.is_some() { "Latest failure" } @else { "Failure when the alert fired" } }
+            h2 {
+                @if why.check.is_some() { "Latest failure" }
+                @else { "Failure when the alert fired" }
+            }
             @if self.failure.is_empty() { p.dim { "No details of a failed run are stored." } }
             dl.steps {
                 (entries(&self.failure))
