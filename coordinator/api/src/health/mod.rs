@@ -7,7 +7,7 @@
 //! | Maintenance | one of the next four rows matches, and a window suppresses its notifications |
 //! | Pending, No data | it has no verdict yet, or no longer; an edit keeps the verdict |
 //! | Down | its verdict is "down" |
-//! | Degraded | the latest run of a prober that counts is bad, or the outage of an alert goes on |
+//! | Degraded | a zone or the latest run of a prober fails, or the outage of an alert goes on |
 //! | Recovering | an alert or a page about its bad or slow runs is still open |
 //! | Up | otherwise |
 //!

@@ -11,7 +11,7 @@ use probity_proto::v1::{CheckRecord, Verdict};
 
 use super::details::describe;
 use super::probe::extend;
-use super::state::{Assessor, kept_verdict, windows};
+use super::state::{Assessor, has_failing_zone, kept_verdict, windows};
 
 /// The zones are read for this many failing targets of each probe, which keeps the read short.
 const TARGETS_IN_DETAIL: usize = 100;
@@ -68,7 +68,7 @@ impl Parts {
             }
             HealthState::Degraded => {
                 let health = self.describe(assessor, state, check);
-                if health.reason == Some(HealthReason::BrokenPath) {
+                if health.reason == Some(HealthReason::BrokenPath) || has_failing_zone(check) {
                     self.add_degraded(&health.failing_zones);
                 } else if is_paging(assessor, state, check) {
                     self.add_degraded(&[]);

@@ -8,7 +8,6 @@ use probity_core::alerting::dependents;
 use probity_core::alerting::open::{self, OpenAlert};
 use probity_core::alerting::outage::{self, Outage, Status};
 use probity_core::checks::prober_state;
-use probity_core::checks::zones::view;
 use probity_core::{State, assign, maintenance, pair_key, pair_prefix, resource_key};
 use probity_proto::ResourceKind;
 use probity_proto::reason::Class;
@@ -73,6 +72,7 @@ impl Assessor {
             {
                 HealthState::Degraded
             }
+            Verdict::Up if has_failing_zone(check) => HealthState::Degraded,
             Verdict::Up => self.worst_alert(state, check).map_or(HealthState::Up, |a| a.state),
         }
     }
@@ -124,7 +124,7 @@ impl Assessor {
                     HealthState::Recovering
                 }
                 Status::Failing => HealthState::Degraded,
-                Status::Unknown if has_failing_zone(state, check) => HealthState::Degraded,
+                Status::Unknown if has_failing_zone(check) => HealthState::Degraded,
                 Status::Unknown => HealthState::NoData,
                 Status::Recovered { .. } | Status::Ended => HealthState::Recovering,
             };
@@ -147,9 +147,9 @@ pub(super) fn has_prober(state: &State, check: &CheckRecord) -> bool {
     assign::of_check(state, &check.check).any(|a| a.until_us == 0)
 }
 
-/// A zone that has fallen silent keeps its failure.
-fn has_failing_zone(state: &State, check: &CheckRecord) -> bool {
-    view::of_check(state, check).iter().any(|zone| zone.counts && zone.failing_since_us.is_some())
+/// A zone keeps its failure through an edit, and if it falls silent.
+pub(super) fn has_failing_zone(check: &CheckRecord) -> bool {
+    check.zones.iter().flat_map(|zones| &zones.all).any(|zone| zone.failing_since_us != 0)
 }
 
 /// The votes of the healthy probers whose runs count. A job has a vote, but no prober's record.

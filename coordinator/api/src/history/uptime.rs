@@ -159,8 +159,7 @@ impl Uptime {
             let times = self.zones.get(&series.zone).map(|lane| self.times(lane, &targets));
             self.fill_series(series, &times.unwrap_or_default());
         }
-        history.outages =
-            self.outages.list(|span| targets.at(span.from_ms.midpoint(span.until_ms)) as f64);
+        history.outages = self.outages.list(|span| self.targets_in(span, &total, &targets));
         for outage in &mut history.outages {
             outage.is_ongoing &= !self.targets.is_removed(&outage.target);
         }
@@ -183,6 +182,18 @@ impl Uptime {
 
     fn start_ms(&self, place: usize) -> i64 {
         (self.steps.from_us + place as i64 * self.steps.tier.width_us) / 1_000
+    }
+
+    /// How many targets were watched when an outage began. The sums of a bucket do not show that if
+    /// one was removed in it.
+    fn targets_in(&self, span: &DownSpan, total: &[Time], targets: &Lifetimes) -> f64 {
+        let width_us = self.steps.tier.width_us;
+        if targets.down_ms.contains_key(&(span.from_ms * 1_000 / width_us)) {
+            return targets.at(span.from_ms.midpoint(span.until_ms)) as f64;
+        }
+        let place = ((span.from_ms * 1_000 - self.steps.from_us) / width_us) as usize;
+        let found = self.total.buckets.get(place).zip(total.get(place));
+        found.map_or(1.0, |(sum, time)| sum.watched_ms / time.watched_ms.max(1.0)).max(1.0)
     }
 
     fn times(&self, lane: &Lane, targets: &Lifetimes) -> Vec<Time> {

@@ -21,11 +21,12 @@ use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::alerts::regional;
 use crate::alerting::{AlertSource, HasSource};
 use crate::checks::zones::record;
-use crate::checks::{self, verdict};
+use crate::checks::{self, prober_state, verdict};
 use crate::history::recorded::{self, Failing, Recorded};
 use crate::history::{self, REACH_US};
 use crate::slo::bad_runs;
 use crate::state::State;
+use crate::table::pair_prefix;
 
 /// A burn alert reads the runs of at most this many targets. The limit keeps reads short.
 const CHECKS_MAX: usize = 100;
@@ -287,6 +288,15 @@ pub fn of_check(state: &State, name: &str) -> Option<Outage> {
     of_down(state, name)?.outage()
 }
 
+/// The time of the latest good or bad run in the votes of a check. Older stores have no streaks.
+fn latest_result_us(state: &State, check: &str) -> i64 {
+    let result_us = |voter: &VoterRecord| match prober_state::of(voter).is_passing() {
+        true => voter.last_at_us,
+        false => voter.last_bad_at_us,
+    };
+    state.voters.prefix(&pair_prefix(check)).map(result_us).max().unwrap_or(0)
+}
+
 /// Like [`of_check`], in a form that can be added to that of other checks.
 pub fn of_down(state: &State, name: &str) -> Option<Story> {
     let check = state.checks.get(name)?;
@@ -298,7 +308,7 @@ pub fn of_down(state: &State, name: &str) -> Option<Story> {
     let start_us = recorded.timeline.start_of_outage(down_us, recorded::zones_needed(state, name));
     // The verdict stays while the reports wait for an overloaded coordinator.
     let latest = BadRuns {
-        last_us: recorded.timeline.latest_run_us().unwrap_or(down_us),
+        last_us: recorded.timeline.latest_run_us().unwrap_or(0).max(latest_result_us(state, name)),
         interval_us: check.interval_us,
         ..BadRuns::default()
     };

@@ -91,6 +91,13 @@ pub(crate) fn read_open(record: &OpenHistoryRecord, tier: Tier, now: i64) -> Tim
     count(&mut times, tier, &counted, latest.settled_us..now);
     let is_recent = |last: &DownSpan| now - last.until_ms * 1_000 <= GAP_US_MAX;
     times.is_ongoing = counted.outages.is_ongoing && times.outages.last().is_some_and(is_recent);
+    // An outage does not last as a full one while other zones report good runs.
+    if let Some(&DownSpan { until_ms, .. }) = times.outages.last().filter(|_| times.is_ongoing)
+        && counted.streaks.iter().any(|s| s.outcome != Outcome::Bad && s.last_us / 1_000 > until_ms)
+    {
+        DownSpan { from_ms: until_ms - 1, until_ms, down_ms: 0 }
+            .add_to(&mut times.partial, OUTAGES_MAX);
+    }
     times
 }
 
