@@ -77,6 +77,13 @@ pub(crate) fn differences(commit: &str, place: &str, old: &Value, new: &Value) -
                 .collect()
         }
         _ if old == new => Vec::new(),
+        // Releases up to 0.6.0 gave only the bad runs of an incident's worst probe or target.
+        (Value::Number(old), Value::Number(new))
+            if place == "incidents.items[].status.outage.badRuns"
+                && new.as_u64() > old.as_u64() =>
+        {
+            Vec::new()
+        }
         (Value::String(old), Value::String(new))
             if place.starts_with("status.") && new.starts_with(&format!("{old}; ")) =>
         {
@@ -130,6 +137,33 @@ fn join_split_outage(probe: &mut Value) -> Option<()> {
     Some(())
 }
 
+/// Releases 0.5.0 and 0.6.0 listed one bad run in each of two zones as an outage. These are the
+/// starts of such entries that were not settled yet, and so are read anew.
+const SINGLE_RUNS: [(&str, &str); 3] = [
+    ("b1f8c337", "2024-03-02T01:01:29.035Z"),
+    ("b1f8c337", "2024-03-02T01:01:31.035Z"),
+    ("6828808a", "2024-03-02T01:04:02.035Z"),
+];
+
+fn drop_single_runs(commit: &str, answers: &mut Value) {
+    let is_single =
+        |outage: &Value| SINGLE_RUNS.contains(&(commit, outage["start"].as_str().unwrap_or("")));
+    let mut dropped = 0;
+    for (path, answer) in answers.as_object_mut().into_iter().flatten() {
+        if let Some(outages) = list_at(answer, "/outages").filter(|_| path.starts_with("history")) {
+            dropped = outages.extract_if(.., |outage| is_single(outage)).count() as u64;
+        }
+    }
+    for (path, answer) in answers.as_object_mut().into_iter().flatten() {
+        for probe in list_at(answer, "/items").into_iter().flatten() {
+            if path.starts_with("uptime") && probe["metadata"]["name"] == "flaky" {
+                let count = probe["outageCount"].as_u64().expect("a count");
+                probe["outageCount"] = count.saturating_sub(dropped).into();
+            }
+        }
+    }
+}
+
 /// Keeps only the details of each prober's latest run, and of its latest bad run. Releases up to
 /// 0.5.0 kept those of more good runs, which the replay of their logs drops a few runs earlier.
 fn keep_latest_details(value: &mut Value) {
@@ -156,6 +190,7 @@ fn read(fixture: &Fixture, path: &str) -> Option<Value> {
 pub(crate) fn compare(commit: &str, capture: &str) {
     let mut fixture = Fixture::open(commit, capture);
     drop_false_broken_paths(&mut fixture.answers);
+    drop_single_runs(commit, &mut fixture.answers);
     for (path, answer) in fixture.answers.as_object_mut().into_iter().flatten() {
         if path.starts_with("uptime") {
             for probe in list_at(answer, "/items").into_iter().flatten() {
