@@ -136,7 +136,13 @@ impl Reader<'_> {
         self.add(subject, ("outage", fields), Some(Claim::Outage(outage)));
         let count = |field: &str| fields[field].as_u64().map(|count| count as usize);
         let (end, good) = (time(&fields["lastBadAt"]), count("goodRuns"));
-        let runs = count("badRuns").map(|bad| Claim::Runs { start, end, bad, good });
+        // 0 stands for "not counted".
+        let runs = count("badRuns").filter(|bad| *bad > 0).map(|bad| Claim::Runs {
+            start,
+            end,
+            bad,
+            good,
+        });
         self.add(subject, ("outage", fields), runs);
     }
 

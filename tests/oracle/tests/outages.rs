@@ -40,7 +40,11 @@ impl<'a> Outages<'a> {
                 let runs = Vec::from_iter(other.between(streak.first_us, streak.last_us));
                 runs.len() > 2 && runs.iter().all(|run| run.is_bad)
             };
+            // One bad run before a restart proves nothing about the time until the next one.
+            let mut runs = lane.between(streak.first_us, streak.last_us);
+            let begins_alone = runs.nth(1).is_none_or(|run| run.at_us - streak.first_us > slack_us);
             streak.last_us - streak.first_us >= 2 * lane.interval_us
+                && !begins_alone
                 && lane.has_worked_before(streak.first_us)
                 && zone.all(fails_too)
         });
@@ -216,7 +220,9 @@ impl<'a> Outages<'a> {
 
     /// The time of failures, in proportion to the zones and targets that they have affected.
     fn downtime(&self) -> Between {
+        // The first run after a restart can be an interval away.
         let stopped_us = self.truth.stopped_us();
+        let stopped_us = if stopped_us == 0 { 0 } else { stopped_us + self.slack_us };
         let sure = self
             .solid
             .iter()

@@ -70,7 +70,14 @@ pub(crate) fn read(document: &Document, history: &History) -> Vec<Statement> {
         is_incident: source.contains("incident"),
     };
     for line in lines.iter().filter(|line| !is_other_topic(line)) {
-        reader.read_line(line);
+        // Tokens have no full stops, so this list would run into the next sentence's subject.
+        let list = line.find("in the same incident: ");
+        let end = list.and_then(|start| Some(start + line[start..].find(". ")?));
+        let (first, rest) = line.split_at(end.unwrap_or(line.len()));
+        reader.read_line(first);
+        if !rest.is_empty() {
+            reader.read_line(rest);
+        }
         if !surface.is_message() {
             reader.end_outage();
         }
@@ -263,7 +270,12 @@ impl Reader<'_> {
 
     fn end_outage(&mut self) {
         if let Some((subject, outage, quote)) = self.outage.take() {
-            self.found.push(Statement { subject, claim: Claim::Outage(outage), quote });
+            // Beside Down, a page says since when enough zones have failed.
+            let is_open =
+                outage.end.is_none() && outage.length.is_none() && outage.listed.is_none();
+            let since = outage.start.filter(|_| is_open && !self.surface.is_message());
+            let claim = since.map_or(Claim::Outage(outage), Claim::FailingSince);
+            self.found.push(Statement { subject, claim, quote });
         }
     }
 

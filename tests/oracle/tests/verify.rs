@@ -186,7 +186,15 @@ impl View<'_> {
         if bad > most[1] || good.is_some_and(|good| good > most[0]) {
             return Some("there were fewer runs in that time");
         }
-        let fits = |sure: &[usize; 2]| bad >= sure[1] && good.is_none_or(|good| good >= sure[0]);
+        // An edit or a stop can cut off one run of each prober, which is then never reported.
+        let cuts = self
+            .truth
+            .past_acts()
+            .filter(|(_, act)| matches!(act, Act::Edit { .. } | Act::StopProber { .. }));
+        let lost = cuts.count() * self.truth.history.probers.len();
+        let fits = |sure: &[usize; 2]| {
+            bad + lost >= sure[1] && good.is_none_or(|good| good + lost >= sure[0])
+        };
         (!least.iter().any(fits)).then_some("there were more runs in that time")
     }
 
@@ -201,7 +209,9 @@ impl View<'_> {
             !lane.has_worked_before(lane.runs[0].at_us)
                 || (0..=unreported).any(|cut| all[..all.len() - cut].ends_with(marks))
         };
-        is_shared || own.iter().any(shows)
+        // A report that a job sends to a stopped coordinator is lost.
+        let is_job = own.iter().any(|lane| self.truth.history.probes[lane.probe].is_job());
+        is_shared || is_job && self.truth.stopped_us() > 0 || own.iter().any(shows)
     }
 }
 
