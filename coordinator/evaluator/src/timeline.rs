@@ -9,7 +9,7 @@
 //! | `.xxxxx___xx..` | one: no run was good |
 //! | `.xxxxx.xxxx..` | one: a recovery takes two good runs |
 //! | `.xxxxx...x...` | two |
-//! | `.x...xx.....x` | one, scattered: up to eight good runs may lie between short failures |
+//! | `.x...xx.....x` | one, scattered: up to five good runs may lie between short failures |
 //!
 //! A period has no counts of its own. [`Timeline::count`] counts the time that a text names, so a
 //! count and its time cannot disagree.
@@ -24,7 +24,7 @@ pub use crate::streak::{Streak, standing};
 /// This many good runs of a prober are a recovery from a failure that lasted.
 const RECOVERY_RUNS: u64 = 2;
 /// Scattered errors can pause for this many runs of a prober.
-const PAUSE_RUNS_MAX: u64 = 8;
+const PAUSE_RUNS_MAX: u64 = 5;
 /// They count as going on while a prober has had at most this many good runs since the last one.
 const GOING_ON_RUNS_MAX: u64 = 3;
 /// If the failing probers fall silent, good runs of any other end their failure after this long.

@@ -39,9 +39,9 @@ pub(super) fn of_service(probes: &[History], interval_us: i64) -> Vec<ServiceOut
             groups.push(vec![outage]);
         }
     }
+    let gaps = union(all.iter().flat_map(|o| &o.gaps).map(|gap| in_us(gap.start..gap.end)));
     let is_gap = |a: &Range<i64>, b: &Range<i64>| {
-        let mut gaps = all.iter().flat_map(|o| &o.gaps).map(|gap| in_us(gap.start..gap.end));
-        gaps.any(|gap| gap.start - interval_us <= a.end && b.start <= gap.end + interval_us)
+        gaps.iter().any(|gap| gap.start <= a.end && b.start <= gap.end)
     };
     let full_parts = union(probes.iter().flat_map(full_times));
     let full = Vec::from_iter(full_parts.chunk_by(is_gap).rev().take(OUTAGES_MAX));

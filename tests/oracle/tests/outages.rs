@@ -59,7 +59,12 @@ impl<'a> Outages<'a> {
                 other.check() == lane.check() && inside.contains(&own.first_us)
             })
         });
-        first.map(|(_, streak)| streak.first_us)
+        // One bad run before a restart is not yet an outage, so that can begin with the next one.
+        first.flat_map(|(lane, streak)| {
+            let second_us = lane.between(streak.first_us, streak.last_us).nth(1).map(|r| r.at_us);
+            let late_us = second_us.filter(|at_us| at_us - streak.first_us > self.slack_us);
+            late_us.into_iter().chain([streak.first_us])
+        })
     }
 
     fn ends(&self) -> impl Iterator<Item = Between> {

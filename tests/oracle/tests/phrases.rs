@@ -49,6 +49,7 @@ use Status::{AllDown, Down, Failed, Failing, NoData, Reachable, Resolved, Up};
 /// The first phrase that matches at a position counts. `a|b` matches either word, `a?` may be
 /// absent, and `^` is the start of the line.
 pub(crate) const PHRASES: &[(&str, &[Meaning])] = &[
+    ("not known whether {who} is|are up", &[]),
     // Statuses.
     ("{who} is|are down since {time}", &[Is(Down), FailingSince]),
     ("{who} is|are partly? down", &[Is(Down)]),

@@ -211,7 +211,12 @@ impl View<'_> {
         };
         // A report that a job sends to a stopped coordinator is lost.
         let is_job = own.iter().any(|lane| self.truth.history.probes[lane.probe].is_job());
-        is_shared || is_job && self.truth.stopped_us() > 0 || own.iter().any(shows)
+        // An edit can cut off a run, which the strip then lacks.
+        let is_edited = self.truth.past_acts().any(|(at_us, act)| {
+            let shows_it = |lane: &&Lane<'_>| lane.between(at_us, i64::MAX).count() <= marks.len();
+            matches!(act, Act::Edit { .. }) && own.iter().any(shows_it)
+        });
+        is_shared || is_edited || is_job && self.truth.stopped_us() > 0 || own.iter().any(shows)
     }
 }
 

@@ -136,7 +136,9 @@ fn add_recovery(health: &mut Health, assessor: &mut Assessor, state: &State, che
     // A bad run that was too rare to renew the alert is still the last failure.
     let failed_us = counted_votes(state, check).map(|voter| voter.last_bad_at_us).max();
     let failed_us = failed_us.unwrap_or(0);
-    let last_us = latest.last_bad_us.max(failed_us);
+    // An alert on all targets also counts the failures of the others.
+    let is_own = check.target_key.is_empty() || failed_us == 0 || is_slow(latest);
+    let last_us = if is_own { latest.last_bad_us.max(failed_us) } else { failed_us };
     health.last_failure_at = time(last_us);
     // Notifications date a recovery from its first good run.
     let good_us = latest.outage.good_us.filter(|_| last_us == latest.outage.last_bad_us);
@@ -162,8 +164,9 @@ fn add_zones(health: &mut Health, state: &State, check: &CheckRecord, failing: &
         return;
     }
     for zone in zones {
-        // After an edit, a zone has no runs yet, and keeps its vote.
-        let has_worked = zone.newest.is_none_or(|run| {
+        // After an edit, a zone has no result yet, and keeps its vote.
+        let result = zone.newest.filter(|run| run.last_reason().class() != Class::Missed);
+        let has_worked = result.is_none_or(|run| {
             run.last_reason() == Reason::Good && run.last_at_us > began_us.unwrap_or(0)
         });
         let list = if zone.failing_since_us.is_some() || failing.contains(zone.zone) {
