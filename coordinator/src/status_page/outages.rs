@@ -40,6 +40,8 @@ pub(super) fn of_service(probes: &[History], interval_us: i64) -> Vec<ServiceOut
         }
     }
     let gaps = union(all.iter().flat_map(|o| &o.gaps).map(|gap| in_us(gap.start..gap.end)));
+    let partial = all.iter().flat_map(|o| &o.partial_parts).map(|time| (in_us(time.clone()), -1));
+    let gaps = overlap(gaps.into_iter().map(|time| (time, 1)).chain(partial), 1);
     let is_gap = |a: &Range<i64>, b: &Range<i64>| {
         gaps.iter().any(|gap| gap.start <= a.end && b.start <= gap.end)
     };

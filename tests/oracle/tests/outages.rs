@@ -40,11 +40,7 @@ impl<'a> Outages<'a> {
                 let runs = Vec::from_iter(other.between(streak.first_us, streak.last_us));
                 runs.len() > 2 && runs.iter().all(|run| run.is_bad)
             };
-            // One bad run before a restart proves nothing about the time until the next one.
-            let mut runs = lane.between(streak.first_us, streak.last_us);
-            let begins_alone = runs.nth(1).is_none_or(|run| run.at_us - streak.first_us > slack_us);
             streak.last_us - streak.first_us >= 2 * lane.interval_us
-                && !begins_alone
                 && lane.has_worked_before(streak.first_us)
                 && zone.all(fails_too)
         });
@@ -59,12 +55,7 @@ impl<'a> Outages<'a> {
                 other.check() == lane.check() && inside.contains(&own.first_us)
             })
         });
-        // One bad run before a restart is not yet an outage, so that can begin with the next one.
-        first.flat_map(|(lane, streak)| {
-            let second_us = lane.between(streak.first_us, streak.last_us).nth(1).map(|r| r.at_us);
-            let late_us = second_us.filter(|at_us| at_us - streak.first_us > self.slack_us);
-            late_us.into_iter().chain([streak.first_us])
-        })
+        first.map(|(_, streak)| streak.first_us)
     }
 
     fn ends(&self) -> impl Iterator<Item = Between> {

@@ -164,14 +164,17 @@ fn add_zones(health: &mut Health, state: &State, check: &CheckRecord, failing: &
         return;
     }
     for zone in zones {
-        // After an edit, a zone has no result yet, and keeps its vote.
         let result = zone.newest.filter(|run| run.last_reason().class() != Class::Missed);
         let has_worked = result.is_none_or(|run| {
             run.last_reason() == Reason::Good && run.last_at_us > began_us.unwrap_or(0)
         });
+        // An edit keeps only the votes of failing zones, and the others have no result yet.
+        let is_edited = check.verdict_before_edit() != Verdict::Unknown;
+        let awaits_vote = zone.condition == Condition::Unknown && (is_edited || result.is_some());
+        let is_working = has_worked && (zone.condition == Condition::Up || awaits_vote);
         let list = if zone.failing_since_us.is_some() || failing.contains(zone.zone) {
             &mut health.failing_zones
-        } else if zone.condition == Condition::Up && has_worked {
+        } else if is_working {
             &mut health.working_zones
         } else {
             &mut health.unknown_zones

@@ -153,29 +153,38 @@ pub(super) fn for_builder<'a>(
     is_confirmed: impl Fn(&Streak<'a>) -> bool,
 ) -> (Vec<timeline::Streak>, Vec<&'a [u8]>) {
     let mut zones: Vec<&[u8]> = Vec::new();
-    let mut latest: Vec<&Streak<'a>> = Vec::new();
-    let mut converted = Vec::with_capacity(streaks.len());
+    // The position of the latest streak of each prober.
+    let mut latest: Vec<usize> = Vec::new();
+    let mut converted: Vec<timeline::Streak> = Vec::with_capacity(streaks.len());
     for streak in streaks {
         let zone = zones.iter().position(|zone| *zone == streak.zone).unwrap_or(zones.len());
         if zone == zones.len() {
             zones.push(streak.zone);
         }
-        let prober = latest.iter().position(|s| s.prober == streak.prober).unwrap_or(latest.len());
-        let continues = latest.get(prober).is_some_and(|before| {
-            before.until_us == streak.from_us
-                && (before.label, before.zone) == (streak.label, streak.zone)
-                && is_bad(before.outcome) == is_bad(streak.outcome)
-        });
-        match latest.get_mut(prober) {
-            Some(before) => *before = streak,
-            None => latest.push(streak),
-        }
-        converted.push(timeline::Streak {
+        let known = latest.iter().position(|at| streaks[*at].prober == streak.prober);
+        let prober = known.unwrap_or(latest.len());
+        let mut own = timeline::Streak {
             is_bad: is_bad(streak.outcome),
             is_confirmed: is_confirmed(streak),
-            continues,
             ..streak.for_builder(prober, zone)
-        });
+        };
+        if known.is_none() {
+            latest.push(converted.len());
+            converted.push(own);
+            continue;
+        }
+        let at = std::mem::replace(&mut latest[prober], converted.len());
+        let (before, pause_us) = (&streaks[at], streak.from_us - streaks[at].until_us);
+        let is_alike = (before.label, before.zone) == (streak.label, streak.zone)
+            && converted[at].is_bad == own.is_bad;
+        own.continues = is_alike && pause_us == 0;
+        // Bad runs on both sides of a restart are consecutive.
+        if is_alike && (1..=timeline::GAP_US_MAX).contains(&pause_us) {
+            let runs = before.runs + streak.runs;
+            own.is_confirmed |= is_confirmed(&Streak { from_us: before.from_us, runs, ..*streak });
+            converted[at].is_confirmed |= own.is_confirmed;
+        }
+        converted.push(own);
     }
     (converted, zones)
 }

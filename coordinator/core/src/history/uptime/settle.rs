@@ -156,8 +156,15 @@ fn count(times: &mut Times, tier: Tier, counted: &Counted<'_>, time_us: Range<i6
         // This limits the work after a long pause.
         let period_ms = pair[0].max(pair[1] - tier.span_us_max) / 1_000..pair[1] / 1_000;
         let down_ms = count_period(times, tier, own.map(|(streak, _)| streak), &period_ms);
-        let Some((down_ms, outage_us)) = down_ms.zip(outages.find(pair[0])) else { continue };
+        let Some(down_ms) = down_ms else { continue };
         let span = DownSpan { from_ms: period_ms.start, until_ms: period_ms.end, down_ms };
+        let Some(outage_us) = outages.find(pair[0]) else {
+            // The failing zone has no results, but another one has.
+            if outages.marks_partial && outages.gaps_us.iter().any(|gap| gap.contains(&pair[0])) {
+                span.add_to(&mut times.partial, OUTAGES_MAX);
+            }
+            continue;
+        };
         span.add_to(&mut times.outages, OUTAGES_MAX);
         if outages.marks_partial
             && (down_ms < span.until_ms - span.from_ms
@@ -305,6 +312,16 @@ mod tests {
         let record = settled(record_of(&[(Bad, 10, 100), (Bad, 4_000, 5_000)]), 2 * HOUR_US);
 
         assert_eq!(read_open(&record, Tier::HOURS, 2 * HOUR_US).gaps, []);
+    }
+
+    #[test]
+    fn outage_begins_with_one_bad_run_before_a_restart() {
+        let record = record_of(&[(Good, 0, 100), (Bad, 100, 105), (Bad, 160, 200)]);
+
+        let times = read_open(&record, Tier::HOURS, HOUR_US);
+
+        assert_eq!(times.outages[0].from_ms, 100_000);
+        assert_eq!(times.gaps, [DownSpan { from_ms: 105_000, until_ms: 160_000, down_ms: 0 }]);
     }
 
     #[test]
