@@ -267,6 +267,12 @@ fn folders_of_alerting_use_only_lower_levels() {
     assert_core_levels("alerting/", LEVELS);
 }
 
+#[test]
+fn folders_of_game_days_use_only_lower_levels() {
+    // `mod.rs` has the constants that all folders use, so it counts as a helper.
+    assert_core_levels("gameday/", "plan run result measure faults readings");
+}
+
 /// Cargo does not compile a file that no `mod` declares, so the tests in it would never run.
 #[test]
 fn every_file_of_tests_is_part_of_a_program() {

@@ -12,7 +12,7 @@ use crate::state::State;
 use crate::state::facts::Moment;
 
 /// The entries of the round that begins with the entry `first`.
-pub(super) fn round_at(plan: &GameDayPlan, first: usize) -> Range<usize> {
+pub(in crate::gameday) fn round_at(plan: &GameDayPlan, first: usize) -> Range<usize> {
     let Some(step) = plan.steps.get(first) else { return first..first };
     let belongs =
         |next: &&PlannedStep| next.level > 1 || !step.group.is_empty() && next.group == step.group;
@@ -20,25 +20,25 @@ pub(super) fn round_at(plan: &GameDayPlan, first: usize) -> Range<usize> {
 }
 
 /// The rounds that have faults.
-pub(super) fn rounds(plan: &GameDayPlan) -> impl Iterator<Item = Range<usize>> {
+pub(in crate::gameday) fn rounds(plan: &GameDayPlan) -> impl Iterator<Item = Range<usize>> {
     std::iter::successors(Some(round_at(plan, 0)), |round| Some(round_at(plan, round.end)))
         .take_while(|round| !round.is_empty())
         .filter(|round| !plan.steps[round.start].faults.is_empty())
 }
 
 /// The pause before the first fault of a round.
-pub(super) fn pause_us(round: &[PlannedStep]) -> u64 {
+pub(in crate::gameday) fn pause_us(round: &[PlannedStep]) -> u64 {
     round.iter().filter(|step| step.level <= 1).map(|step| step.after_us).min().unwrap_or(0)
 }
 
 /// The name of the round that an entry belongs to.
-pub(super) fn round_name(step: &PlannedStep) -> &str {
+pub(in crate::gameday) fn round_name(step: &PlannedStep) -> &str {
     if step.group.is_empty() { &step.name } else { &step.group }
 }
 
 /// The entries of `round` that an expectation for `step` is about, with their name. An empty `step`
 /// means the whole round.
-pub(super) fn select<'p>(
+pub(in crate::gameday) fn select<'p>(
     plan: &'p GameDayPlan,
     round: &Range<usize>,
     step: &'p str,
@@ -54,7 +54,7 @@ pub(super) fn select<'p>(
 }
 
 /// The faults of these entries that have been ordered.
-pub(super) fn faults_of<'a>(
+pub(in crate::gameday) fn faults_of<'a>(
     state: &'a State,
     steps: &'a [PlannedStep],
 ) -> impl Iterator<Item = &'a FaultRecord> + Clone {
@@ -62,28 +62,32 @@ pub(super) fn faults_of<'a>(
 }
 
 /// When the first fault of these entries was ordered.
-pub(super) fn ordered_at_us(state: &State, steps: &[PlannedStep]) -> Option<i64> {
+pub(in crate::gameday) fn ordered_at_us(state: &State, steps: &[PlannedStep]) -> Option<i64> {
     faults_of(state, steps).map(|fault| fault.created_at_us).min()
 }
 
 /// The times of a step that is over.
 #[derive(Debug, Clone)]
-pub(super) struct Clock<'p> {
-    pub(super) name: &'p str,
-    pub(super) entries: Range<usize>,
+pub(in crate::gameday) struct Clock<'p> {
+    pub(in crate::gameday) name: &'p str,
+    pub(in crate::gameday) entries: Range<usize>,
     /// The step is blamed for what happens after this log time.
-    pub(super) ordered_us: i64,
+    pub(in crate::gameday) ordered_us: i64,
     /// When the first fault was in force.
-    pub(super) injected: Moment,
+    pub(in crate::gameday) injected: Moment,
     /// When the last fault ended.
-    pub(super) undone: Moment,
+    pub(in crate::gameday) undone: Moment,
     /// When the next round was ordered, or `i64::MAX`.
-    pub(super) until_us: i64,
+    pub(in crate::gameday) until_us: i64,
 }
 
 /// The clocks of the steps with this name, or of all rounds if `step` is empty. A step that was
 /// never injected has no clock.
-pub(super) fn of_step<'p>(state: &State, plan: &'p GameDayPlan, step: &'p str) -> Vec<Clock<'p>> {
+pub(in crate::gameday) fn of_step<'p>(
+    state: &State,
+    plan: &'p GameDayPlan,
+    step: &'p str,
+) -> Vec<Clock<'p>> {
     let clock = |round: Range<usize>| {
         let (name, entries) = select(plan, &round, step)?;
         let steps = &plan.steps[entries.clone()];
@@ -105,7 +109,7 @@ pub(super) fn of_step<'p>(state: &State, plan: &'p GameDayPlan, step: &'p str) -
 
 /// When the last fault of these entries was undone. `None` while one is in force, and if all are
 /// permanent.
-pub(super) fn relief_us(state: &State, steps: &[PlannedStep]) -> Option<i64> {
+pub(in crate::gameday) fn relief_us(state: &State, steps: &[PlannedStep]) -> Option<i64> {
     let undone =
         faults_of(state, steps).filter(|f| f.spec.iter().all(|s| s.undo() != UndoClass::Permanent));
     if undone.clone().any(|fault| fault.ended_at_us == 0) {

@@ -4,7 +4,7 @@
 //! The phases are: steady -> steps -> undoing -> settling -> ended. Each step waits, injects its
 //! faults, keeps them in force for a while, and withdraws them.
 //!
-//! `sightings` and `run_evidence` collect the evidence, and `judge` makes the report from it.
+//! Each folder uses only those after it: `plan`, `run`, `result`, `measure`, `faults`, `readings`.
 //!
 //! An abort or a halt moves a game day from any phase to undoing. Reaching `maxDuration` during the
 //! steps counts as an abort. After an abort or a halt, the game day skips settling.
@@ -14,76 +14,33 @@
 //! `notAfter` or when its lease expires (rules R4, R5).
 
 mod clocks;
-mod closing_checks;
-mod commands;
-mod conditions;
-mod deliveries;
-mod down_time;
-mod engine;
-mod explore;
-mod external;
-mod external_answers;
-pub(crate) mod extra_runs;
-mod failure_ticket;
-mod failure_words;
 mod faults;
-mod helper_steps;
-mod helpers;
-mod interruptions;
-mod judge;
-pub mod lanes;
-mod late;
-pub mod launch;
-mod lockouts;
-mod metrics;
-mod moves;
-mod names;
-mod observe;
-mod older_stores;
-mod outage_bounds;
-mod overlap;
-mod own_checks;
-mod own_traffic;
-mod pages;
-mod partial_errors;
-mod people;
-mod precision;
-pub mod preview;
-pub mod ramps;
-mod rate_limits;
-mod readiness;
+mod measure;
+mod plan;
 mod readings;
-mod report;
-mod responses;
-mod retention;
-pub mod roles;
-pub(crate) mod run_evidence;
-mod senders;
-pub(crate) mod sick_probers;
-mod sightings;
-mod step_runs;
-mod steps;
-mod streaks;
+mod result;
+mod run;
 mod timeline;
 mod traces;
-mod tracks;
-pub mod turns;
-mod undo;
-mod unnamed_alerts;
-mod version_1;
 
-pub use commands::OBSERVER_LEASE_US;
-pub(crate) use engine::{
+pub use faults::commands::OBSERVER_LEASE_US;
+pub(crate) use faults::on_reports;
+pub use faults::{ramps, roles};
+pub use measure::explore::first_try;
+pub use measure::lanes;
+pub(crate) use measure::{extra_runs, run_evidence};
+pub use plan::precision::hold_for_max_errors_us;
+pub use plan::{launch, preview};
+pub use readings::external::{pod_labels_source, promql_conditions};
+pub use readings::names::{probe_of_alert, unknown_alerts};
+pub use result::report::tested_ppm;
+pub(crate) use run::engine::{
     abort, abort_for_upgrade, advance, mark_cut_by_upgrade, next_deadline, on_halt,
 };
-pub use explore::first_try;
-pub use external::{pod_labels_source, promql_conditions};
-pub(crate) use external_answers::on_external_alerts;
-pub(crate) use faults::on_reports;
-pub use names::{probe_of_alert, unknown_alerts};
-pub(crate) use people::note;
-pub use precision::hold_for_max_errors_us;
-pub use report::tested_ppm;
+pub(crate) use run::external_answers::on_external_alerts;
+pub(crate) use run::people::note;
+pub(crate) use run::sick_probers;
+pub use run::turns;
 pub(crate) use traces::{trace_of_check, traceparent};
 
 use probity_proto::v1::*;

@@ -6,7 +6,7 @@ use crate::state::facts::Moment;
 
 /// The kind of an entry in the timeline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Event {
+pub(in crate::gameday) enum Event {
     /// The conditions of the steady state were met.
     SteadyStateMet,
     /// The game day stops early, because of `abortIf`, `maxDuration`, a halt or an operator.
@@ -109,7 +109,13 @@ impl std::fmt::Display for Event {
 
 /// Adds an event to the timeline of a game day. `at` says when the event happened. `now` says when
 /// the coordinators record it.
-pub(super) fn note(day: &mut GameDayRecord, now: i64, event: Event, at: Moment, detail: String) {
+pub(in crate::gameday) fn note(
+    day: &mut GameDayRecord,
+    now: i64,
+    event: Event,
+    at: Moment,
+    detail: String,
+) {
     day.timeline.push(TimelineEntry {
         at_us: at.at_us,
         clock_error_us: at.clock_error_us,
@@ -120,6 +126,9 @@ pub(super) fn note(day: &mut GameDayRecord, now: i64, event: Event, at: Moment, 
 }
 
 /// Returns the entries about one kind of event, oldest first.
-pub(super) fn entries(day: &GameDayRecord, event: Event) -> impl Iterator<Item = &TimelineEntry> {
+pub(in crate::gameday) fn entries(
+    day: &GameDayRecord,
+    event: Event,
+) -> impl Iterator<Item = &TimelineEntry> {
     day.timeline.iter().filter(move |entry| entry.what == event.word())
 }

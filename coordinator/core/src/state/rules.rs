@@ -45,7 +45,7 @@ rules! {
     /// without `fleet/older_stores.rs` their runs would be lost, or count for another check.
     Zones = 5;
     /// A game day passes only if its runs exclude a breach, which takes longer. Without
-    /// `gameday/older_stores/`, a finished game day would be open again, and lose its result.
+    /// `gameday/measure/older_stores/`, a finished game day would reopen, and lose its result.
     Proof = 5;
     /// A prober that knows a later state makes the cluster start afresh. Today's rules can count
     /// fewer revisions in an older log, and that false alarm would cost its runs and game days.
@@ -57,8 +57,9 @@ rules! {
     /// the oldest zone, and check a Service in one cluster. As with `Zones`, other assignments
     /// would cost the runs of an older log.
     Placement = 6;
-    /// `verdict: up` awaits the runs after the undo. Without `gameday/judge/older_stores.rs`, a
-    /// finished game day would be open again, and lose its result.
+    /// `verdict: up` awaits the runs after the undo. Without
+    /// `gameday/result/judge/older_stores.rs`, a finished game day would reopen, and lose its
+    /// result.
     OneMeasurement = 6;
 
     /// The streaks of the history have counts, slow runs and excused ones, and outlive their

@@ -14,7 +14,7 @@
 //! | 10:41:00 | both are good | doubt |
 //! | 10:41:30 | both are good again, and the alert resolves | outage, until 10:44 |
 //!
-//! A game day adds a standing order of its own (`gameday/extra_runs.rs`).
+//! A game day adds a standing order of its own (`gameday/measure/extra_runs.rs`).
 
 pub(super) mod backoff;
 mod orders;

@@ -1,0 +1,85 @@
+//! Says what has happened instead of each missed expectation, for the reason of a result.
+
+use probity_proto::times::{exact, measured};
+use probity_proto::v1::*;
+use probity_proto::zone;
+
+/// Describes the lines of a report that failed. A text names its step if another step has the same
+/// expectation.
+pub(in crate::gameday) fn describe_failures(
+    lines: &[Measured],
+    has_failed: impl Fn(&Measured) -> bool,
+) -> Vec<String> {
+    let with_step = |m: &Measured| {
+        let is_twin = |o: &Measured| o.what == m.what && o.subject == m.subject && o.step != m.step;
+        if lines.iter().any(is_twin) && m.kind() != MeasuredKind::Check {
+            return format!("step {}: {}", m.step, describe(m));
+        }
+        describe(m)
+    };
+    lines.iter().filter(|m| has_failed(m)).map(with_step).collect()
+}
+
+fn describe(m: &Measured) -> String {
+    let Measured { subject, text, note, limit, step, .. } = m;
+    let within = exact(m.within_us);
+    let is_late = m.measured_us > m.within_us as i64;
+    match m.kind() {
+        MeasuredKind::Unspecified | MeasuredKind::Undisturbed => m.what.clone(),
+        MeasuredKind::Detection if subject.contains('/') => {
+            format!("{subject} did not fire within {within}")
+        }
+        MeasuredKind::Detection => format!("{subject} was not detected as down within {within}"),
+        MeasuredKind::Paged => format!("{subject} did not page within {within}"),
+        MeasuredKind::Recovery if note.contains(NO_OUTAGE) => {
+            format!("{subject} had no lasting outage to recover from")
+        }
+        MeasuredKind::Resolution if note.contains(NOT_FIRED) => {
+            format!("{subject} did not fire, so it could not resolve")
+        }
+        MeasuredKind::Recovery => format!("{subject} did not recover within {within}"),
+        MeasuredKind::Resolution => format!("{subject} did not resolve within {within}"),
+        MeasuredKind::Move => format!("{subject} did not move within {within}"),
+        MeasuredKind::NeverFires => format!("{subject} fired"),
+        MeasuredKind::Budget => format!("{subject} spent {text} of its budget (limit {limit})"),
+        MeasuredKind::SteadyState => format!("not steady at the end: {note}"),
+        MeasuredKind::Check if note.is_empty() => format!("check {step} ended with {text}"),
+        MeasuredKind::Check => format!("{note} (check {step})"),
+        MeasuredKind::Outage => {
+            let time =
+                if text.is_empty() { measured(m.measured_us as f64 / 1e6) } else { text.clone() };
+            let limit = if is_late { format!(" (limit {within})") } else { String::new() };
+            let how =
+                if note.contains(NOT_BACK) { format!(", and {NOT_BACK}") } else { String::new() };
+            let Some(PartialErrors { percent, length_us }) = &m.partial_errors else {
+                return format!("{subject} was down for {time}{limit}{how}");
+            };
+            let errors = format!("{percent}% errors for {}", measured(*length_us as f64 / 1e6));
+            format!("{subject} had {errors}, counted as an outage of {time}{limit}{how}")
+        }
+        MeasuredKind::Verdict if note.contains(NOT_BACK) => format!("{subject} was {NOT_BACK}"),
+        MeasuredKind::Verdict if m.within_us > 0 => {
+            let verdict = m.what.split(' ').next().unwrap_or_default();
+            format!("{subject} was not {verdict} within {within}")
+        }
+        MeasuredKind::Verdict if text.ends_with("errors") => {
+            format!("{subject} had {text} (limit {limit})")
+        }
+        MeasuredKind::Verdict if !m.failing_zones.is_empty() && m.what.ends_with(" stays up") => {
+            let zones = Vec::from_iter(m.failing_zones.iter().map(|name| zone::shown(name)));
+            let noun = if zones.len() == 1 { "zone" } else { "zones" };
+            format!("{subject} did not stay up in {noun} {}", zones.join(", "))
+        }
+        // Such as "web stays up" and "web must survive".
+        MeasuredKind::Verdict => {
+            m.what.replace(" stays ", " did not stay ").replace(" must ", " did not ")
+        }
+    }
+}
+
+/// The note of a line whose outage only the undo has ended.
+pub(in crate::gameday) const NOT_BACK: &str = "not back while the fault was active";
+/// The note of a recovery that could not be measured.
+pub(in crate::gameday) const NO_OUTAGE: &str = "there was no lasting outage to end";
+/// The same for the resolution of an alert.
+pub(in crate::gameday) const NOT_FIRED: &str = "the alert did not fire";
