@@ -178,11 +178,10 @@ pub(super) fn for_builder<'a>(
         let is_alike = (before.label, before.zone) == (streak.label, streak.zone)
             && converted[at].is_bad == own.is_bad;
         own.continues = is_alike && pause_us == 0;
-        // Bad runs on both sides of a restart are consecutive.
+        // An outage extends to the bad runs on the other side of a restart.
         if is_alike && (1..=timeline::GAP_US_MAX).contains(&pause_us) {
-            let runs = before.runs + streak.runs;
-            own.is_confirmed |= is_confirmed(&Streak { from_us: before.from_us, runs, ..*streak });
-            converted[at].is_confirmed |= own.is_confirmed;
+            own.is_confirmed |= converted[at].is_confirmed;
+            converted[at].is_confirmed = own.is_confirmed;
         }
         converted.push(own);
     }
