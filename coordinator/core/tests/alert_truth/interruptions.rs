@@ -2,9 +2,16 @@
 
 use super::*;
 
-fn lengths(world: &World) -> Vec<String> {
+/// The outages of all incidents. The ticket about a past outage repeats that outage.
+fn outages(world: &World) -> Vec<outage::Outage> {
     let all = incidents::all(&world.state);
-    all.values().filter_map(|i| i.outage(&world.state)).map(|o| o.length_text()).collect()
+    let mut outages = Vec::from_iter(all.values().filter_map(|i| i.outage(&world.state)));
+    outages.dedup_by_key(|outage| (outage.start_us, outage.length_text()));
+    outages
+}
+
+fn lengths(world: &World) -> Vec<String> {
+    outages(world).iter().map(|outage| outage.length_text()).collect()
 }
 
 #[test]
@@ -151,8 +158,7 @@ fn end_of_an_outage_and_a_second_one_count_fully_when_reported_late() {
             rows.chunks(rows_per_command).for_each(|rows| world.rows(rows.to_vec()));
         }
 
-        let all = incidents::all(&world.state);
-        let sum: u64 = all.values().filter_map(|i| Some(i.outage(&world.state)?.length_us())).sum();
+        let sum: u64 = outages(&world).iter().map(|outage| outage.length_us()).sum();
         let off_us = sum.abs_diff(85 * S as u64);
         assert!(off_us <= INTERVAL as u64, "{rows_per_command}: {:?}", lengths(&world));
     }

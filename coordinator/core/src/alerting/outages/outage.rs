@@ -43,7 +43,10 @@ pub fn of_all(state: &State, episodes: &[&EpisodeRecord]) -> Story {
     for episode in own {
         whole.add(story(state, episode).unwrap_or_default());
         whole.add(alert_counts::left_behind(episode));
-        whole.add(alert_counts::reported_late(state, episode));
+    }
+    // The outage of such a ticket has an incident of its own, so it must not extend another one.
+    if whole.periods().is_empty() {
+        episodes.iter().for_each(|episode| whole.add(alert_counts::reported_late(state, episode)));
     }
     // An alert that a later incident took over under command version 2 does not date its start.
     for episode in episodes.iter().filter(|episode| episode.continued_in != 0) {
