@@ -2,12 +2,11 @@
 
 use super::*;
 
-/// The outages of all incidents. The ticket about a past outage repeats that outage.
+/// The outages of all incidents, without the tickets that repeat a past outage.
 fn outages(world: &World) -> Vec<outage::Outage> {
-    let all = incidents::all(&world.state);
-    let mut outages = Vec::from_iter(all.values().filter_map(|i| i.outage(&world.state)));
-    outages.dedup_by_key(|outage| (outage.start_us, outage.length_text()));
-    outages
+    let mut all = incidents::all(&world.state);
+    all.retain(|_, incident| incident.current().any(|episode| episode.rule != "past-outage"));
+    all.values().filter_map(|incident| incident.outage(&world.state)).collect()
 }
 
 fn lengths(world: &World) -> Vec<String> {
