@@ -11,6 +11,11 @@ use crate::v1::*;
 /// The fault `network.watch` reports at most this many servers.
 pub const CONTACTS_MAX: usize = 128;
 
+/// Whether a kind of fault acts on traffic, so that it has no effect on an idle host.
+pub fn needs_traffic(kind: &str) -> bool {
+    ["network.", "dns.", "http.", "tls.", "proxy."].iter().any(|family| kind.starts_with(family))
+}
+
 /// Something that a scenario expects to fail.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Failing<'a> {

@@ -37,6 +37,7 @@ pub mod runner;
 pub mod secret_refs;
 pub mod secret_uses;
 pub mod severity;
+pub mod shortfall;
 pub mod slots;
 pub mod text;
 pub mod times;

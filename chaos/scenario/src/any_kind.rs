@@ -120,6 +120,8 @@ impl AnyKind {
 
 /// The name of the capabilities by which a prober announces its allowed commands, one in each.
 pub const COMMAND_CAPABILITY: &str = "fault/command";
+/// The capability that says whether a prober can list the pods on its host.
+pub const PODS_CAPABILITY: &str = "target/pods";
 
 /// The undo class of a kind of fault. Unspecified if this version does not know the kind.
 pub fn undo_class(kind: &str) -> UndoClass {

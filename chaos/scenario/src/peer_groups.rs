@@ -9,6 +9,7 @@ use probity_proto::v1::*;
 use probity_proto::zone;
 
 use crate::host::PodSelector;
+use crate::shortfall;
 use crate::targets::{self, Candidate, FleetHost};
 
 /// Why a group cannot be a peer.
@@ -85,6 +86,9 @@ pub(crate) fn resolve(
     replace(spec, to, |group| {
         let mut found = BTreeSet::new();
         for member in targets::choose_peers(group, target, fleet, seed) {
+            if !member.is_chosen {
+                continue;
+            }
             let addresses = addresses_of(&member, fleet);
             if addresses.is_empty() {
                 return Err(PeerProblem::NoAddress(member.name()));
@@ -94,6 +98,21 @@ pub(crate) fn resolve(
         let others = &found - &addresses_of(target, fleet);
         if others.is_empty() { Err(PeerProblem::Empty(group.name.clone())) } else { Ok(others) }
     })
+}
+
+/// The groups in `to` of which the fault on `target` cannot name all members.
+pub(crate) fn shortfalls(
+    spec: &ScenarioSpec,
+    to: &str,
+    target: &Candidate,
+    fleet: &[FleetHost],
+    seed: u64,
+) -> Vec<Shortfall> {
+    let names = BTreeSet::from_iter(to.split(',').filter_map(split).map(|(name, _)| name));
+    let groups = names.into_iter().filter_map(|name| find(spec, name).ok());
+    let of_group =
+        |group| shortfall::find(group, &targets::choose_peers(group, target, fleet, seed));
+    groups.filter_map(of_group).map(|found| Shortfall { is_peer: true, ..found }).collect()
 }
 
 fn addresses_of<'a>(member: &Candidate, fleet: &'a [FleetHost]) -> BTreeSet<&'a str> {

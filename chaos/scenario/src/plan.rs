@@ -15,7 +15,7 @@ use probity_proto::{key, lower, units};
 use crate::any_kind::AnyKind;
 use crate::fault::undo_word;
 use crate::targets::{self, Candidate, FleetHost, Need, check_parameters, choose_targets};
-use crate::{peer_groups, steps};
+use crate::{peer_groups, shortfall, steps};
 
 /// A reason why a scenario cannot be planned with the given parameters and fleet.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -334,15 +334,34 @@ fn plan_step(
         let fault = FaultSpec { kind: name, params, undo: kind.undo() as i32 };
         faults.push(plan_fault(&step.name, number, target, fault));
     }
-    let (name, dependency) = (step.name.clone(), step.dependency.clone());
-    let role = targets::role_choice(group, &candidates);
-    let step_of =
-        |hold_us| PlannedStep { name, dependency, after_us, hold_us, role, ..Default::default() };
+    let common =
+        PlannedStep { after_us, ..without_faults(spec, step, group, &candidates, fleet, seed) };
     let planned = match helper {
-        Some(_) => PlannedStep { helpers: faults, ..step_of(step.check_timeout_us) },
-        None => PlannedStep { faults, may_fail: group.may_fail, ..step_of(hold_us) },
+        Some(_) => PlannedStep { helpers: faults, hold_us: step.check_timeout_us, ..common },
+        None => PlannedStep { faults, may_fail: group.may_fail, hold_us, ..common },
     };
     Some((planned, candidates))
+}
+
+fn without_faults(
+    spec: &ScenarioSpec,
+    step: &ScenarioStep,
+    group: &TargetGroup,
+    candidates: &[Candidate],
+    fleet: &[FleetHost],
+    seed: u64,
+) -> PlannedStep {
+    let mut shortfalls = Vec::from_iter(shortfall::find(group, candidates));
+    if let Some((to, first)) = step.with.get("to").zip(candidates.iter().find(|c| c.is_chosen)) {
+        shortfalls.extend(peer_groups::shortfalls(spec, to, first, fleet, seed));
+    }
+    PlannedStep {
+        name: step.name.clone(),
+        dependency: step.dependency.clone(),
+        role: targets::role_choice(group, candidates),
+        shortfalls,
+        ..PlannedStep::default()
+    }
 }
 
 fn plan_fault(step: &str, number: usize, target: &Candidate, mut spec: FaultSpec) -> PlannedFault {

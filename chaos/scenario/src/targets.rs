@@ -1,8 +1,8 @@
 //! Chooses the hosts or pods that get the fault of a step.
 //!
 //! Probers announce which faults their hosts support and allow, and which pods run there. So the
-//! planner knows which targets would refuse a fault, and skips them. A target group's `percent` and
-//! `max` apply to the remaining targets.
+//! planner knows which targets would reject a fault, and chooses others. A group's `percent` counts
+//! the unavailable targets too, and `shortfall` says if too few are left.
 
 use std::collections::BTreeMap;
 use std::hash::Hasher;
@@ -13,7 +13,7 @@ use probity_proto::units::format_duration;
 use probity_proto::v1::*;
 use siphasher::sip::SipHasher13;
 
-use crate::any_kind::{AnyKind, COMMAND_CAPABILITY};
+use crate::any_kind::{AnyKind, COMMAND_CAPABILITY, PODS_CAPABILITY};
 use crate::host::PodSelector;
 
 /// The most refusals that one error message lists. A refusal says why one host or pod cannot get a
@@ -29,6 +29,53 @@ pub struct FleetHost {
     pub pods: Arc<[Pod]>,
 }
 
+impl FleetHost {
+    fn capability(&self, name: &str) -> Option<&Capability> {
+        self.prober.capabilities.iter().find(|capability| capability.name == name)
+    }
+
+    /// A prober announces only the host faults that it allows.
+    fn allows_host_faults(&self) -> bool {
+        let mut kinds = AnyKind::all().filter(|kind| matches!(kind, AnyKind::Host(_)));
+        kinds.any(|kind| self.capability(&kind.capability()).is_some())
+    }
+
+    /// Why this host can inject no host fault at all. An injector always reports on its pods.
+    fn absence(&self) -> Option<Absence> {
+        if !self.prober.alive {
+            return Some(Absence::Disconnected);
+        }
+        let is_working = |c: &Capability| c.available && c.duration_max_us > 0;
+        let has_injector = self.capability(PODS_CAPABILITY).is_some()
+            || self.prober.capabilities.iter().any(is_working);
+        (self.allows_host_faults() && !has_injector).then_some(Absence::NoInjector)
+    }
+
+    /// Whether pods may run here that the host cannot list now.
+    pub fn may_hide_pods(&self) -> bool {
+        self.absence().is_some()
+            && self.allows_host_faults()
+            && self.capability(PODS_CAPABILITY).is_none_or(|pods| pods.available)
+    }
+
+    /// Says that none of the wanted pods runs here, as the API server of Kubernetes can show.
+    pub fn declare_no_pods(&mut self) {
+        let none = Capability { name: PODS_CAPABILITY.to_owned(), ..Capability::default() };
+        self.prober.capabilities.insert(0, none);
+    }
+}
+
+/// Why a host or a pod gets no fault, although its group means it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Absence {
+    /// Its prober is silent.
+    Disconnected,
+    /// Its prober cannot reach the injector.
+    NoInjector,
+    /// It allows faults, but not this one.
+    Rejects,
+}
+
 /// A host or a pod that matches a target group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Candidate {
@@ -41,6 +88,8 @@ pub struct Candidate {
     pub mechanism: Result<String, String>,
     /// Whether this host or pod gets the fault.
     pub is_chosen: bool,
+    /// `None` if it can get the fault, or if it takes no part in such faults.
+    pub absence: Option<Absence>,
 }
 
 impl Candidate {
@@ -137,16 +186,33 @@ fn find_mechanism(prober: &ProberRecord, need: &Need<'_>) -> Result<String, Stri
     }
 }
 
+/// A host as the target of a fault, or as a peer if there is no `need`.
+fn candidate_of(host: &FleetHost, need: Option<&Need<'_>>) -> Candidate {
+    let mut mechanism = need.map_or(Ok(String::new()), |need| find_mechanism(&host.prober, need));
+    let is_host_fault = need.is_some_and(|need| matches!(need.kind, AnyKind::Host(_)));
+    let is_meant = mechanism.is_ok() || is_host_fault && host.allows_host_faults();
+    if !host.prober.alive {
+        mechanism = Err("its prober is disconnected".to_owned());
+    }
+    let absence =
+        (is_meant && mechanism.is_err()).then(|| host.absence().unwrap_or(Absence::Rejects));
+    Candidate { prober: host.prober.name.clone(), pod: None, mechanism, is_chosen: false, absence }
+}
+
 /// Lists the candidates on one host. If the group selects pods, these are the host's matching pods.
 /// Otherwise the host itself is the only candidate.
 fn candidates_on(host: &FleetHost, group: &TargetGroup, need: Option<&Need<'_>>) -> Vec<Candidate> {
-    let itself = Candidate {
-        prober: host.prober.name.clone(),
-        pod: None,
-        mechanism: need.map_or(Ok(String::new()), |need| find_mechanism(&host.prober, need)),
-        is_chosen: false,
+    let itself = candidate_of(host, need);
+    let Some(pods) = &group.pods else {
+        return Vec::from_iter((host.prober.alive || itself.absence.is_some()).then_some(itself));
     };
-    let Some(pods) = &group.pods else { return vec![itself] };
+    if host.may_hide_pods() {
+        let mechanism = Err("it cannot list its pods".to_owned());
+        return vec![Candidate { mechanism, absence: host.absence(), ..itself }];
+    }
+    if !host.prober.alive {
+        return Vec::new();
+    }
     let selector = PodSelector::of_group(pods);
     let candidate = |pod: &Pod| {
         let (namespace, name) = (Some(pod.namespace.clone()), Some(pod.name.clone()));
@@ -154,6 +220,7 @@ fn candidates_on(host: &FleetHost, group: &TargetGroup, need: Option<&Need<'_>>)
         candidate.pod = Some(PodSelector { namespace, name, ..selector.clone() });
         if pod.host_network {
             candidate.mechanism = Err("it uses the network of its host".to_owned());
+            candidate.absence = Some(Absence::Rejects);
         }
         candidate
     };
@@ -192,7 +259,7 @@ pub(crate) fn choose_targets(
     Ok(candidates)
 }
 
-/// The members of a group that a fault on `target` names as its peers. They need allow no fault.
+/// The members of a group that a fault on `target` can name as its peers. They need allow no fault.
 pub(crate) fn choose_peers(
     group: &TargetGroup,
     target: &Candidate,
@@ -202,7 +269,6 @@ pub(crate) fn choose_peers(
     let mut peers = list_candidates(group, None, fleet);
     peers.retain(|peer| peer.name() != target.name());
     mark_chosen(group, &mut peers, seed);
-    peers.retain(|peer| peer.is_chosen);
     peers
 }
 
@@ -215,8 +281,7 @@ fn list_candidates(
     let is_removal = need.is_some_and(|need| matches!(need.kind, AnyKind::Removal(_)));
     let hosts = fleet.iter().filter(|host| (host.prober.name == API_SERVER) == is_removal);
     let hosts = hosts.filter(|FleetHost { prober, .. }| {
-        prober.alive
-            && (group.hosts.is_empty() || group.hosts.contains(&prober.name))
+        (group.hosts.is_empty() || group.hosts.contains(&prober.name))
             && labels.iter().all(|(key, value)| prober.labels.get(key) == Some(value))
     });
     let mut candidates: Vec<Candidate> =
@@ -225,15 +290,24 @@ fn list_candidates(
     candidates
 }
 
+/// How many members of a group should get the fault.
+pub(crate) fn count_intended(group: &TargetGroup, candidates: &[Candidate]) -> usize {
+    // A host that cannot list its pods may have none.
+    let is_known = |c: &Candidate| c.absence.is_some() && c.pod.is_some() == group.pods.is_some();
+    let meant = candidates.iter().filter(|c| c.mechanism.is_ok() || is_known(c)).count();
+    let count = (meant * group.percent as usize).div_ceil(100).max(1);
+    // With `whereUp`, the game day chooses among all of them when the step begins.
+    if group.max > 0 && group.where_up.is_empty() {
+        return count.min(group.max as usize);
+    }
+    count
+}
+
 fn mark_chosen(group: &TargetGroup, candidates: &mut [Candidate], seed: u64) {
+    let count = count_intended(group, candidates);
     let mut able: Vec<&mut Candidate> =
         candidates.iter_mut().filter(|c| c.mechanism.is_ok()).collect();
     able.sort_by_cached_key(|candidate| shuffle_key(seed, &candidate.name()));
-    let mut count = (able.len() * group.percent as usize).div_ceil(100).max(1);
-    // With `whereUp`, the game day chooses among all of them when the step begins.
-    if group.max > 0 && group.where_up.is_empty() {
-        count = count.min(group.max as usize);
-    }
     able.into_iter().take(count).for_each(|candidate| candidate.is_chosen = true);
 }
 
@@ -292,6 +366,9 @@ fn explain_no_target(group: &TargetGroup, need: &Need<'_>, candidates: &[Candida
         (n, None) => {
             format!("none of {n} probers in target group {name:?} can inject {kind}: {why}")
         }
+        (_, Some(_)) if candidates.iter().all(|c| c.pod.is_none()) => {
+            format!("no known pod matches target group {name:?}: {why}")
+        }
         (n, Some(_)) => {
             format!("none of {n} pods in target group {name:?} supports {kind}: {why}")
         }
@@ -306,127 +383,4 @@ fn shuffle_key(seed: u64, name: &str) -> u64 {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn kind(name: &str) -> AnyKind {
-        AnyKind::find(name).expect(name)
-    }
-
-    fn pairs(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
-        pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
-    }
-
-    /// A host with three `web` pods and one `db` pod. The third `web` pod uses the host network.
-    fn host(name: &str, duration_max_us: u64) -> FleetHost {
-        let capabilities = vec![Capability {
-            name: "fault/cpu.load".to_owned(),
-            available: true,
-            duration_max_us,
-            ..Capability::default()
-        }];
-        let pod = |(number, app)| Pod {
-            namespace: "shop".to_owned(),
-            name: format!("{app}-{number}"),
-            labels: pairs(&[("app", app)]),
-            host_network: number == 2,
-            ..Pod::default()
-        };
-        FleetHost {
-            prober: ProberRecord {
-                name: name.to_owned(),
-                alive: true,
-                capabilities,
-                ..ProberRecord::default()
-            },
-            pods: ["web", "web", "web", "db"].into_iter().enumerate().map(pod).collect(),
-        }
-    }
-
-    fn web_pods(percent: u32, max: u32) -> TargetGroup {
-        let pods = PodTargets { match_labels: pairs(&[("app", "web")]), ..Default::default() };
-        TargetGroup { pods: Some(pods), percent, max, ..TargetGroup::default() }
-    }
-
-    #[test]
-    fn percentage_and_count_apply_to_the_pods_that_would_not_refuse() {
-        let fleet = [host("a", 60), host("b", 60), host("short", 59)];
-        let need = Need {
-            kind: kind("cpu.load"),
-            params: &BTreeMap::new(),
-            hold_us: 60,
-            is_helper: false,
-        };
-        for (percent, max, expected) in [(100, 0, 4), (50, 0, 2), (1, 0, 1), (100, 3, 3)] {
-            let all = choose_targets(&web_pods(percent, max), &need, &fleet, 7).expect("targets");
-            assert_eq!(all.iter().filter(|c| c.is_chosen).count(), expected, "{percent} %, {max}");
-            let refusing = all.iter().filter(|c| c.mechanism.is_err() && !c.is_chosen);
-            assert_eq!(refusing.count(), 5, "{all:?}");
-        }
-    }
-
-    #[test]
-    fn named_host_that_would_reject_the_fault_is_not_skipped() {
-        let fleet = [host("a", 60), host("b", 1)];
-        let params = BTreeMap::new();
-        let need = Need { kind: kind("cpu.load"), params: &params, hold_us: 60, is_helper: false };
-        let hosts = vec!["a".into(), "b".into()];
-        let group = TargetGroup { hosts, percent: 100, ..Default::default() };
-
-        let error = choose_targets(&group, &need, &fleet, 7).expect_err("b rejects it");
-
-        assert!(error.starts_with("b of target group"), "{error}");
-    }
-
-    #[test]
-    fn hosts_are_selected_by_name_and_must_exist() {
-        let fleet = [host("a", 60), host("b", 60)];
-        let params = BTreeMap::new();
-        let need = Need { kind: kind("cpu.load"), params: &params, hold_us: 60, is_helper: false };
-        let mut group = TargetGroup { hosts: vec!["b".into()], percent: 100, ..Default::default() };
-
-        let found = choose_targets(&group, &need, &fleet, 7).expect("targets");
-        group.hosts.push("c".into());
-        let error = choose_targets(&group, &need, &fleet, 7).expect_err("an unknown host");
-
-        assert_eq!(Vec::from_iter(found.iter().map(Candidate::name)), ["b"]);
-        assert!(error.starts_with("host \"c\""), "{error}");
-    }
-
-    #[test]
-    fn prober_of_an_older_release_gets_no_check() {
-        let params = pairs(&[("run[0]", "true")]);
-        let need =
-            Need { kind: kind("command.permanent"), params: &params, hold_us: 0, is_helper: true };
-        let mut old = host("a", 0).prober;
-        old.capabilities[0].name = COMMAND_CAPABILITY.to_owned();
-        old.capabilities[0].detail = "true".to_owned();
-        let refusal = find_mechanism(&old, &need).expect_err("too old");
-        assert!(refusal.ends_with("upgrade it"), "{refusal}");
-    }
-
-    #[test]
-    fn parameters_are_checked_without_a_host() {
-        let pods = web_pods(100, 0);
-        let app = ("container", "app");
-        for (name, group, given, expected) in [
-            ("network.loss", None, pairs(&[("to", "db:1"), ("percent", "$(params.p)")]), ""),
-            ("network.loss", None, pairs(&[("to", "db:0")]), "with.percent with.to"),
-            ("dns.timeout", None, pairs(&[("name", "*"), ("x", "$(params.p)")]), "with.x"),
-            ("dns.timeout", None, pairs(&[("name", "*"), ("follow", "true")]), "with.follow"),
-            ("dns.timeout", Some(&pods), pairs(&[("name", "*"), ("follow", "true")]), ""),
-            ("dns.timeout", Some(&pods), pairs(&[("name", "*"), ("pod", "a")]), "with.pod"),
-            ("dns.timeout", Some(&pods), pairs(&[("name", "*"), app]), "with.container"),
-            ("process.pause", Some(&pods), pairs(&[("process", "a"), app]), ""),
-            ("pod.delete", Some(&pods), pairs(&[("ignoreBudget", "true"), ("grace", "5s")]), ""),
-            ("pod.delete", Some(&pods), pairs(&[("grace", "0s")]), "with.grace"),
-            ("pod.evict", Some(&pods), pairs(&[("ignoreBudget", "true")]), "with.ignoreBudget"),
-            ("pod.evict", Some(&TargetGroup::default()), pairs(&[("pod", "a/b")]), "target"),
-            ("process.stop-unit", Some(&pods), pairs(&[("unit", "a")]), "target"),
-        ] {
-            let problems = check_parameters(kind(name), group, &given);
-            let fields: Vec<&str> = problems.iter().map(|(field, _)| field.as_str()).collect();
-            assert_eq!(fields.join(" "), expected, "{name}: {problems:?}");
-        }
-    }
-}
+mod tests;

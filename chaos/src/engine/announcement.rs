@@ -6,7 +6,7 @@ use std::time::Duration;
 use probity_host_faults::{Offer, OfferedPod, ask_offer};
 use probity_proto::commands::HELPER_CAPABILITY;
 use probity_proto::v1::{Capability, Pod, UndoClass};
-use probity_scenario::{AnyKind, COMMAND_CAPABILITY, allows, allows_host_faults};
+use probity_scenario::{AnyKind, COMMAND_CAPABILITY, PODS_CAPABILITY, allows, allows_host_faults};
 use tokio::sync::watch;
 
 use super::interface::EngineConfig;
@@ -14,8 +14,6 @@ use super::interface::EngineConfig;
 /// How often the engine asks the injector for the supported faults and the pods. The announced list
 /// of pods can be out of date by this much.
 const ASK_INTERVAL: Duration = Duration::from_secs(3);
-/// The capability that says that a prober can list the pods on its host.
-const PODS: &str = "target/pods";
 
 /// What a host supports and allows.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -67,7 +65,7 @@ fn announce(config: &EngineConfig, offer: Option<Result<Offer, String>>) -> Anno
     }
     if let Some(Ok(Offer { pods, .. })) = offer {
         let detail = pods.as_ref().map(|_| String::new()).map_err(String::clone);
-        announcement.capabilities.push(capability(PODS.to_owned(), detail));
+        announcement.capabilities.push(capability(PODS_CAPABILITY.to_owned(), detail));
         for OfferedPod { namespace, name, labels, host_network, addresses } in
             pods.unwrap_or_default()
         {

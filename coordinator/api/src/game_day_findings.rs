@@ -16,6 +16,11 @@ pub(crate) fn outages(day: &GameDayRecord) -> Vec<wire::GameDayOutage> {
         over: outage.is_over,
         error_percent: outage.partial_errors.as_ref().map(|errors| errors.percent),
         failing_seconds: outage.partial_errors.as_ref().map(|errors| seconds_u(errors.length_us)),
+        delay: match outage.delay() {
+            Delay::None => None,
+            Delay::NoResponse => Some(wire::OutageDelay::NoResponse),
+            Delay::Steady => Some(wire::OutageDelay::Steady),
+        },
     };
     day.evidence.iter().flat_map(|evidence| &evidence.outages).map(convert).collect()
 }

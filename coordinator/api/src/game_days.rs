@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use probity_api::{self as wire, Object};
 use probity_core::{State, gameday, lanes, path_key};
 use probity_proto::commands::{Commands, is_command, is_helper};
+use probity_proto::shortfall;
 use probity_proto::v1::*;
 use probity_scenario::Candidate;
 use serde_json::Value;
@@ -67,6 +68,7 @@ fn step(step: &PlannedStep, candidates: &[Candidate]) -> wire::PlannedStep {
         max: step.role.as_ref().map(|role| role.max),
         targets_omitted: candidates.len() - listed.len(),
         targets: listed.into_iter().map(target).collect(),
+        shortfalls: shortfall::describe(step, "reached").collect(),
     }
 }
 
@@ -133,6 +135,8 @@ pub fn plan_json(state: &State, of: &GameDayPlan, candidates: &[Vec<Candidate>])
     let mut warnings = gameday::preview::warnings(state, of);
     warnings.extend(super::spared::warnings(state, of));
     warnings.extend(super::spared::bare_groups(state, of));
+    warnings.extend(super::spared::shortfalls(of));
+    warnings.extend(super::spared::own_probers(state, of));
     let mut notes = gameday::preview::notes(state, of);
     notes.extend(super::spared::multicast(of));
     let previewed = wire::Plan {

@@ -8,9 +8,12 @@ use std::net::SocketAddr;
 use probity_core::{State, resource_key};
 use probity_proto::ResourceKind;
 use probity_proto::footprint::written_name;
+use probity_proto::names::HOST_LABEL;
 use probity_proto::v1::resource::Spec;
-use probity_proto::v1::{FaultSpec, GameDayPlan};
+use probity_proto::v1::{FaultSpec, GameDayPlan, ProberRecord, TargetGroup};
+use probity_proto::{shortfall, zone};
 use probity_scenario::host::{Effect, Fault, Peer, kind};
+use probity_scenario::with_filled_targets;
 
 /// One line for each step that names something that it does not disturb.
 pub(crate) fn warnings(state: &State, plan: &GameDayPlan) -> BTreeSet<String> {
@@ -83,6 +86,45 @@ pub(crate) fn bare_groups(state: &State, plan: &GameDayPlan) -> BTreeSet<String>
         ))
     };
     first_faults(plan).filter_map(warning).collect()
+}
+
+/// Warns of each group that a step reaches only in part.
+pub(crate) fn shortfalls(plan: &GameDayPlan) -> BTreeSet<String> {
+    let all = plan.steps.iter().chain(&plan.load).flat_map(|step| {
+        let name = written_name(&step.name);
+        let texts = shortfall::describe(step, "reaches");
+        texts.map(move |text| format!("step {name} cannot pass, because {text}"))
+    });
+    all.collect()
+}
+
+/// Warns of each group whose zone has both probers of `probity up` and those of other hosts.
+pub(crate) fn own_probers(state: &State, plan: &GameDayPlan) -> BTreeSet<String> {
+    let key = resource_key(ResourceKind::Scenario.name(), &plan.namespace, &plan.scenario);
+    let filled = state.resources.get(&key).map(|r| with_filled_targets(r, &plan.parameters));
+    let Some(Spec::Scenario(scenario)) = filled.and_then(|resource| resource.spec) else {
+        return BTreeSet::new();
+    };
+    let is_own = |prober: &&ProberRecord| {
+        state.members.iter().any(|member| prober.labels.get(HOST_LABEL) == Some(&member.name))
+    };
+    let warning = |group: &TargetGroup| {
+        let labels = &group.selector.as_ref()?.match_labels;
+        let zone =
+            labels.get(zone::LABEL).filter(|_| group.pods.is_none() && group.hosts.is_empty())?;
+        let matches = |prober: &&ProberRecord| {
+            labels.iter().all(|(name, value)| prober.labels.get(name) == Some(value))
+        };
+        let (own, others): (Vec<_>, Vec<_>) =
+            state.probers.iter().filter(matches).partition(is_own);
+        let own = own.first().filter(|_| !others.is_empty())?;
+        Some(format!(
+            "target group {} also selects {}, which runs on the coordinator's host and is in zone \
+             {zone} too: add another label to the selector",
+            group.name, own.name
+        ))
+    };
+    scenario.targets.iter().filter_map(warning).collect()
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@
 mod alerts;
 mod moves;
 mod rate_limits;
+mod reach;
 mod report;
 mod stays_up;
 
@@ -53,6 +54,8 @@ struct Truth {
     pause_us: u64,
     /// How long a good run takes from the injection on.
     latency_us: i64,
+    /// A second outage, which fails at once.
+    second_outage: Range<i64>,
 }
 
 impl Truth {
@@ -71,6 +74,7 @@ impl Truth {
             failing_zones: None,
             pause_us: 0,
             latency_us: 20_000,
+            second_outage: 0..0,
         }
     }
 
@@ -80,6 +84,7 @@ impl Truth {
             && draw((self.seed, start.assignment, start.n), 0..100) < self.percent;
         let (reason, took_us) = match (is_hit, self.hangs) {
             _ if self.is_fragile && !start.is_planned() => (Reason::ConnectRefused, 0),
+            _ if self.second_outage.contains(&at_us) => (self.reason, 0),
             (false, _) if at_us >= 0 => (Reason::Good, self.latency_us),
             (false, _) => (Reason::Good, 20_000),
             (true, false) => (self.reason, 0),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use probity_coordinator_api as api;
 use probity_coordinator_node::tasks::run_blocking;
 use probity_coordinator_node::{Live, Node};
-use probity_core::{State, gameday, resource_key};
+use probity_core::{State, gameday, invited, resource_key};
 use probity_proto::ResourceKind;
 use probity_proto::v1::*;
 use probity_scenario::{FleetHost, Planned};
@@ -53,7 +53,10 @@ pub(super) async fn for_present_fleet(
     parameters: BTreeMap<String, String>,
     seed: u64,
 ) -> Result<Planned, Status> {
-    let take = |all: &mut Vec<FleetHost>, _: &State, live: &Live<'_>, p: &ProberRecord| {
+    let take = |all: &mut Vec<FleetHost>, state: &State, live: &Live<'_>, p: &ProberRecord| {
+        if !p.alive && invited::may_leave(state, p) {
+            return;
+        }
         let pods = live.fleet.get(&p.name).map(|heard| heard.pods.clone()).unwrap_or_default();
         all.push(FleetHost { prober: p.clone(), pods });
     };

@@ -14,6 +14,7 @@ use probity_core::checks::details;
 use probity_core::{Key, Record, State, checks, pair_prefix};
 use probity_otel::{Otel, Span};
 use probity_pages::gameday_words::Judgement;
+use probity_proto::commands::{is_command, is_helper};
 use probity_proto::reason::Class;
 use probity_proto::v1::*;
 
@@ -235,11 +236,16 @@ fn fault_name(fault: &FaultRecord) -> String {
 
 fn fault_span(day: &GameDayRecord, fault: &FaultRecord) -> Span {
     let start = if fault.active_at_us != 0 { fault.active_at_us } else { fault.created_at_us };
-    let attributes = vec![
+    let mut attributes = vec![
         KeyValue::new("probity.fault.id", fault.id.clone()),
         KeyValue::new("probity.prober", fault.prober.clone()),
         KeyValue::new("probity.fault.detail", fault.detail.clone()),
     ];
+    // The arguments of a command can contain a password.
+    let spec = fault.spec.iter().filter(|spec| !is_command(&spec.kind) && !is_helper(&spec.kind));
+    for (name, value) in spec.flat_map(|spec| &spec.params) {
+        attributes.push(KeyValue::new(format!("probity.fault.parameter.{name}"), value.clone()));
+    }
     part(day, format!("fault {}", fault_name(fault)), (start, fault.ended_at_us), attributes)
 }
 

@@ -4,6 +4,8 @@
 //! a replica. The planner therefore takes the labels from the API server. The plan then gets a
 //! guard, for which the leader asks again each second.
 
+use std::collections::BTreeSet;
+
 use probity_coordinator_node::{Live, Node};
 use probity_core::State;
 use probity_proto::commands::API_SERVER;
@@ -46,7 +48,29 @@ pub(crate) async fn relabel(
                 host.pods.iter().map(|pod| present.of(pod).unwrap_or(pod.clone())).collect();
         }
     }
+    if fleet.iter().any(FleetHost::may_hide_pods) && are_all_announced(spec, &fleet).await? {
+        // For example, the autoscaler has removed these nodes.
+        fleet.iter_mut().filter(|host| host.may_hide_pods()).for_each(FleetHost::declare_no_pods);
+    }
     Ok(fleet)
+}
+
+/// Whether a connected prober knows each running pod of the scenario's groups.
+async fn are_all_announced(spec: &ScenarioSpec, fleet: &[FleetHost]) -> Result<bool, String> {
+    let connected = fleet.iter().filter(|host| host.prober.alive);
+    let known = connected.flat_map(|host| host.pods.iter()).map(|pod| (&pod.namespace, &pod.name));
+    let known = BTreeSet::from_iter(known);
+    for group in spec.targets.iter().flat_map(|group| &group.pods) {
+        let selector = PodSelector::of_group(group);
+        let mut present = connect()?;
+        present.fields = "status.phase=Running";
+        present.read(&selector, &[]).await?;
+        let mut running = present.into_staying().filter(|pod| selector.matches(pod));
+        if running.any(|pod| !known.contains(&(&pod.namespace, &pod.name))) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 /// Gives a plan its guard, or notes why its labels are not confirmed. `fleet` has the labels of the

@@ -123,6 +123,9 @@ pub struct PlannedStep {
     /// The number of candidates that `targets` leaves out.
     #[serde(default)]
     pub targets_omitted: usize,
+    /// Describes each target group that the step reaches only in part, and names the others.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub shortfalls: Vec<String>,
 }
 
 /// A host or a pod that a step could disturb.

@@ -167,7 +167,7 @@ pub struct GameDayOutage {
     pub step: String,
     /// The length of the outage, or 0 if there was none.
     pub down_seconds: f64,
-    /// Whether the game day has seen the end of the outage.
+    /// Whether the game day has seen the whole outage. If not, `downSeconds` is a lower bound.
     pub over: bool,
     /// The error rate, if bad and good runs alternated. Absent for a full outage.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -175,6 +175,19 @@ pub struct GameDayOutage {
     /// With `errorPercent`: the time from the first error to the last.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failing_seconds: Option<f64>,
+    /// Present if no run failed in the outage, because requests only waited.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub delay: Option<OutageDelay>,
+}
+
+words! {
+    /// What happened in an outage without failed runs.
+    OutageDelay {
+        /// No request got a response during the outage.
+        NoResponse = "no_response",
+        /// All responses were late, so the outage is only the time before the first of them.
+        Steady = "steady",
+    }
 }
 
 /// What the targets of a probe returned during a game day.

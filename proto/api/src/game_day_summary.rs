@@ -5,10 +5,11 @@
 
 use std::collections::BTreeSet;
 
+use probity_proto::footprint::needs_traffic;
 use probity_proto::times::measured;
 
-use crate::game_day_results::{GameDayOutage, Measured, MeasuredKind, RoleMove};
-use crate::game_days::{GameDay, GameDayResult};
+use crate::game_day_results::{GameDayOutage, Measured, MeasuredKind, OutageDelay, RoleMove};
+use crate::game_days::{Fault, GameDay, GameDayResult};
 
 /// How many alerts, probes or commands a list names.
 const NAMED_MAX: usize = 3;
@@ -67,8 +68,31 @@ impl GameDay {
 
     fn describe_impact(&self, probe: &str) -> Option<String> {
         let parts = self.describe_outage(probe).into_iter().chain(self.describe_errors(probe));
-        let impact = parts.reduce(|outage, errors| format!("{outage} and {errors}"))?;
-        Some(format!("{probe} {impact}"))
+        let impact = parts.reduce(|outage, errors| format!("{outage} and {errors}"));
+        Some(format!("{probe} {}", impact.or_else(|| self.describe_latency(probe))?))
+    }
+
+    /// The response times of a probe that was only slow.
+    fn describe_latency(&self, probe: &str) -> Option<String> {
+        self.outages.iter().find(|one| one.probe == probe && self.was_only_slow(one))?;
+        let responses = self.responses.iter().find(|one| one.probe == probe);
+        let Some(during) = responses.and_then(|one| one.during.as_ref()) else {
+            return Some("stayed up, but its responses were slow".to_owned());
+        };
+        let time = if 2.0 * during.median_seconds >= during.slowest_seconds {
+            measured(during.median_seconds)
+        } else {
+            format!("up to {}", measured(during.slowest_seconds))
+        };
+        let before = responses.and_then(|one| one.before.as_ref());
+        let usual = before.map(|times| format!(" instead of {}", measured(times.median_seconds)));
+        Some(format!("stayed up; responses took {time}{}", usual.unwrap_or_default()))
+    }
+
+    /// Whether an outage is only the start of a steady latency, which no expectation has rejected.
+    fn was_only_slow(&self, outage: &GameDayOutage) -> bool {
+        outage.delay == Some(OutageDelay::Steady)
+            && self.verdict_lines(outage).all(|m| m.ok || m.unknown)
     }
 
     /// The partial errors of the step with the highest error rate.
@@ -87,15 +111,16 @@ impl GameDay {
     fn describe_outage(&self, probe: &str) -> Option<String> {
         let own = self.outages.iter().filter(|one| one.probe == probe && one.down_seconds > 0.0);
         let own = own.filter(|one| one.error_percent.is_none() && !self.has_stayed_up(one));
+        let own = own.filter(|one| !self.was_only_slow(one));
         let longest: &GameDayOutage =
             own.clone().max_by(|a, b| a.down_seconds.total_cmp(&b.down_seconds))?;
         let time = measured(longest.down_seconds);
+        let has_failed = own.clone().any(|one| one.delay.is_none());
+        let what = if has_failed { "was down" } else { "gave no response" };
         Some(match own.clone().count() {
-            _ if own.into_iter().any(|one| !one.over) => {
-                format!("was down for at least {time}")
-            }
-            1 => format!("was down for {time}"),
-            steps => format!("was down in {steps} steps, for up to {time}"),
+            _ if own.into_iter().any(|one| !one.over) => format!("{what} for at least {time}"),
+            1 => format!("{what} for {time}"),
+            steps => format!("{what} in {steps} steps, for up to {time}"),
         })
     }
 
@@ -111,6 +136,23 @@ impl GameDay {
                 && m.subject.as_ref() == Some(&outage.probe)
                 && m.step.as_ref() == Some(&outage.step)
         })
+    }
+
+    /// The hosts and pods on which a fault was active without traffic, while it met some elsewhere.
+    fn idle_targets(&self) -> impl Iterator<Item = String> {
+        let is_idle = |fault: &&Fault| {
+            let is_alike = |other: &Fault| other.kind == fault.kind && other.seen_at.is_some();
+            needs_traffic(&fault.kind)
+                && fault.active_at.is_some()
+                && fault.ended_at.is_some()
+                && fault.seen_at.is_none()
+                && self.faults.iter().any(is_alike)
+        };
+        let name = |fault: &Fault| {
+            let pod = fault.params.get("pod").and_then(|pod| pod.split(',').next());
+            pod.unwrap_or(&fault.prober).to_owned()
+        };
+        self.faults.iter().filter(is_idle).map(name)
     }
 
     /// What a reader must know even if the game day has passed.
@@ -132,12 +174,18 @@ impl GameDay {
         let lists = [
             ("unexpected pages", listed(pages)),
             ("bad runs", listed(errors)),
+            ("the fault met no traffic on", listed(self.idle_targets())),
             ("load ended early", listed(load)),
             ("load failed", listed(failed)),
             ("other alerts may have gone unseen", listed(self.unread_sources.iter().cloned())),
         ];
         let mut caveats: Vec<String> =
             lists.into_iter().filter_map(|(what, all)| Some(format!("{what}: {}", all?))).collect();
+        // The reason has these, unless the game day was stopped.
+        if self.result == Some(GameDayResult::Aborted) {
+            let steps = self.plan.steps.iter().chain(&self.plan.load);
+            caveats.extend(listed(steps.flat_map(|step| step.shortfalls.iter().cloned())));
+        }
         if self.result == Some(GameDayResult::Passed)
             && self.impacts.is_empty()
             && self.measured.iter().all(|m| m.kind == Some(MeasuredKind::SteadyState))
@@ -152,7 +200,7 @@ impl GameDay {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::GameDayCommand;
+    use crate::{GameDayCommand, ResponseTimes, Responses};
 
     #[test]
     fn partial_errors_are_not_called_down() {
@@ -190,6 +238,35 @@ mod tests {
         let day = GameDay { outages: vec![outage], measured: vec![line], ..GameDay::default() };
 
         assert_eq!(day.outcome(), None);
+    }
+
+    #[test]
+    fn waiting_requests_are_not_called_down() {
+        let times =
+            |seconds| Some(ResponseTimes { median_seconds: seconds, slowest_seconds: seconds });
+        let responses = Responses {
+            probe: "shop".into(),
+            before: times(0.02),
+            during: times(3.0),
+            ..Default::default()
+        };
+        for (delay, expected) in [
+            (None, "shop was down for 3 s"),
+            (Some(OutageDelay::NoResponse), "shop gave no response for 3 s"),
+            (Some(OutageDelay::Steady), "shop stayed up; responses took 3 s instead of 20 ms"),
+        ] {
+            let outages = vec![GameDayOutage {
+                probe: "shop".into(),
+                down_seconds: 3.0,
+                over: true,
+                delay,
+                ..Default::default()
+            }];
+
+            let day = GameDay { outages, responses: vec![responses.clone()], ..GameDay::default() };
+
+            assert_eq!(day.outcome().as_deref(), Some(expected));
+        }
     }
 
     #[test]

@@ -72,4 +72,11 @@ rules! {
     FiringCause = 7;
     /// The series of a vote omits the outcomes that the vote has elsewhere. No decision reads it.
     OutcomesOnce = 7;
+    /// Extra runs pause for a suspected rate limit only once the target responds again.
+    PauseAfterOutage = 7;
+    /// A fault needs traffic on only one host, and no expectation of a working service counts a
+    /// prober inside the fault. An outage records whether its runs only waited.
+    Reach = 7;
+    /// A vote stores the HTTP status of its latest run. No decision reads it.
+    HttpStatus = 7;
 }

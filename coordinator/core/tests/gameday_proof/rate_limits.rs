@@ -172,3 +172,61 @@ fn refused_connections_are_measured_without_a_pause() {
     let down_us = day.evidence.expect("evidence").outages[0].down_us;
     assert!(down_us.abs_diff(FAULT_US as u64) <= 2 * S as u64, "{down_us}");
 }
+
+/// The length in the reason of a result, and whether it is only a lower bound.
+fn stated_length(reason: &str) -> (i64, bool) {
+    let text = reason.strip_prefix("web was down for ").expect(reason);
+    let (text, is_bound) = text.strip_prefix("at least ").map_or((text, false), |t| (t, true));
+    let words = Vec::from_iter(text.split([' ', ',']));
+    let parts = words.chunks(2).map_while(|pair| {
+        let unit = [("min", 60), ("s", 1)].into_iter().find(|(name, _)| pair.get(1) == Some(name));
+        Some(pair[0].parse::<f64>().ok()? as i64 * unit?.1)
+    });
+    (parts.sum::<i64>() * S, is_bound)
+}
+
+#[test]
+fn headline_has_the_true_length_of_an_outage_with_an_error_status() {
+    let count = std::env::var("PROBITY_OUTAGES").map_or(4, |n| n.parse().expect("a number"));
+    for seed in 0..count {
+        let truth = Truth::new(seed, 35 * S..90 * S);
+        let truth = Truth { hangs: false, reason: Reason::StatusMismatch, ..truth };
+
+        let day = with_alert(&truth).run(short_outage());
+
+        assert_eq!(day.result(), Failed, "{truth:?} {}", day.result_reason);
+        let (length_us, is_bound) = stated_length(&day.result_reason);
+        let error_us = length_us - (truth.outage.end - truth.outage.start);
+        assert!(error_us.abs() <= 2 * S, "{truth:?} {}", day.result_reason);
+        assert_eq!(day.evidence.expect("evidence").outages[0].is_over, !is_bound, "{truth:?}");
+    }
+}
+
+#[test]
+fn outage_that_lasts_as_long_as_the_fault_needs_no_pause() {
+    let reason = Reason::StatusMismatch;
+    let truth = Truth { outage: 0..FAULT_US, hangs: false, reason, ..Truth::new(0, 0..1) };
+
+    let day = with_alert(&truth).run(short_outage());
+
+    let (length_us, is_bound) = stated_length(&day.result_reason);
+    assert!((length_us - FAULT_US).abs() <= 2 * S && !is_bound, "{}", day.result_reason);
+    assert!(day.timeline.iter().all(|entry| entry.what != "extra_runs"), "{:?}", day.timeline);
+}
+
+#[test]
+fn errors_that_begin_with_the_undo_show_no_rate_limit() {
+    for (seed, delay_us) in [(0, 0), (1, 5 * S), (2, 10 * S)] {
+        let truth = Truth {
+            outage: 0..35 * S,
+            second_outage: FAULT_US + delay_us..FAULT_US + delay_us + 8 * S,
+            hangs: false,
+            reason: Reason::StatusMismatch,
+            ..Truth::new(seed, 0..1)
+        };
+
+        let day = with_alert(&truth).run(short_outage());
+
+        assert_eq!(day.result(), Failed, "{truth:?} {}", day.result_reason);
+    }
+}

@@ -42,3 +42,32 @@ fn reason_distinguishes_partial_errors_from_an_outage() {
         assert!(day.result_reason.starts_with(start), "{}", day.result_reason);
     }
 }
+
+#[test]
+fn outage_without_a_bad_run_is_a_delay() {
+    let healthy = Truth::new(0, 0..1);
+    let frozen = Truth { outage: 5 * S..13 * S, hangs: true, ..healthy.clone() };
+    for (truth, delay, start) in [
+        (Truth { latency_us: 8 * S, ..healthy }, Delay::Steady, "web gave no response for "),
+        (frozen, Delay::NoResponse, "web gave no response for "),
+        (brief_outage(), Delay::None, "web was down for "),
+    ] {
+        let expected = VerdictExpectation { outage_max_us: 2 * S as u64, ..up() };
+
+        let day = Lab::new(&truth).run(expected);
+
+        assert_ne!(day.result(), Passed, "{truth:?}");
+        assert!(day.result() != Failed || day.result_reason.starts_with(start), "{day:?}");
+        assert_eq!(day.evidence.expect("evidence").outages[0].delay(), delay, "{truth:?}");
+    }
+}
+
+#[test]
+fn members_of_a_parallel_step_count_their_runs_separately() {
+    let member = |name| PlannedStep { group: "both".to_owned(), ..step(name, name, 10) };
+
+    let day = Stage::new().run(plan(vec![member("db"), member("dns")], vec![stays_up("shop")]));
+
+    let note = &day.measured[0].note;
+    assert!(note.starts_with("runs during db: 20 good, 0 bad; during dns: 20 good"), "{note}");
+}

@@ -9,12 +9,13 @@ pub mod roles;
 pub(super) mod senders;
 pub(super) mod undo;
 
+use probity_proto::footprint;
 use probity_proto::v1::*;
 
 use crate::gameday::timeline::{Event, note};
 use crate::gameday::{LEASE_US, key};
 use crate::state::facts::Moment;
-use crate::state::{State, desired_changes, events};
+use crate::state::{Rule, State, desired_changes, events};
 use commands::OBSERVER_LEASE_US;
 
 /// A prober must confirm a fault within this time after the order.
@@ -47,6 +48,17 @@ pub(in crate::gameday) fn kind_of(fault: &FaultRecord) -> &str {
 pub(in crate::gameday) fn ended_early(fault: &FaultRecord) -> bool {
     let tolerance_us = EARLY_TOLERANCE_US.saturating_add(fault.clock_error_us);
     fault.in_force_us.saturating_add(tolerance_us) < fault.hold_us
+}
+
+/// Whether a fault of this step was active without any traffic, while another one of it met some.
+pub(in crate::gameday) fn is_idle(state: &State, step: &PlannedStep, fault: &FaultRecord) -> bool {
+    let mut others = step.faults.iter().filter_map(|other| state.faults.get(&other.fault_id));
+    state.follows(Rule::Reach)
+        && fault.active_at_us != 0
+        && fault.seen_at_us == 0
+        && footprint::needs_traffic(kind_of(fault))
+        && step.faults.iter().any(|own| own.fault_id == fault.id)
+        && others.any(|other| other.seen_at_us != 0)
 }
 
 /// Asks the probers to inject the faults of a step.
@@ -240,7 +252,7 @@ fn update(fault: &mut FaultRecord, report: &FaultReport) -> Option<(Event, Strin
             fault.seen_at_us = report.at_us;
             (Event::EffectSeen, format!("{by_whom}: {}", report.detail))
         }
-        FaultState::Undone => (Event::Undone, format!("verified: {}", report.detail)),
+        FaultState::Undone => (Event::Undone, format!("verified: {}; {by_whom}", report.detail)),
         FaultState::Unknown => (Event::UndoUnknown, format!("{by_whom}: {}", report.detail)),
         FaultState::Refused => (Event::FaultRefused, format!("{by_whom}: {}", report.detail)),
         FaultState::Unspecified | FaultState::Wanted | FaultState::Active | FaultState::Seen => {

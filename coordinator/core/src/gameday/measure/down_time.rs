@@ -54,6 +54,9 @@ pub(in crate::gameday) fn of_step(
     for (check, streaks) in by_check {
         worst.add_target(of_check(state, day, check, streaks, clock));
     }
+    if !state.follows(Rule::Reach) {
+        worst.delay = Delay::None;
+    }
     Some(worst)
 }
 
@@ -164,9 +167,8 @@ pub(in crate::gameday) fn close(state: &State, day: &mut GameDayRecord, plan: &G
     for clock in clocks::of_step(state, plan, "") {
         for probe in BTreeSet::from_iter(streaks::expected(plan).map(|e| &e.probe)) {
             let check = checks::records_of_probe(state, &plan.namespace, probe).next();
-            let tolerance_us = check.map_or(0, |check| {
-                2 * extra_runs::pace_us(day, probe).unwrap_or(check.interval_us)
-            });
+            let pace_us = check
+                .map_or(0, |check| extra_runs::pace_us(day, probe).unwrap_or(check.interval_us));
             let is_reported =
                 readings::is_reported(state, &plan.namespace, probe, clock.undone.at_us);
             let partial_errors = super::partial_errors::of_step(day, probe, &clock);
@@ -175,10 +177,8 @@ pub(in crate::gameday) fn close(state: &State, day: &mut GameDayRecord, plan: &G
                 step: clock.name.to_owned(),
                 down_us: time.down_us,
                 partial_errors,
-                // Missing runs can hide more of the outage.
-                is_over: time.is_over()
-                    && is_reported
-                    && time.at_worst_us <= time.down_us + tolerance_us,
+                is_over: is_reported && time.is_exact(pace_us),
+                delay: time.delay.into(),
             }));
         }
     }

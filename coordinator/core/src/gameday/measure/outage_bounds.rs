@@ -10,6 +10,8 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use probity_proto::v1::Delay;
+
 use super::interruptions::Interruption;
 use super::tracks::{self, Times, Track, calm_us};
 
@@ -39,11 +41,18 @@ pub(in crate::gameday) struct DownTime {
     pub(in crate::gameday) interruptions: Vec<Interruption>,
     /// If errors have outlasted the faults: the error rate from the injection until their end.
     pub(in crate::gameday) lasting_errors_ppm: u64,
+    /// Set if runs only waited during `down_us`.
+    pub(in crate::gameday) delay: Delay,
 }
 
 impl DownTime {
     pub(in crate::gameday) fn is_over(&self) -> bool {
         self.outages.iter().all(|outage| outage.end != i64::MAX)
+    }
+
+    /// Whether `down_us` is more than a lower bound. Missing runs can hide more of the outage.
+    pub(in crate::gameday) fn is_exact(&self, pace_us: u64) -> bool {
+        self.is_over() && self.at_worst_us <= self.down_us + 2 * pace_us
     }
 
     /// The errors that last until the latest run, even in too few zones for an outage.
@@ -54,6 +63,9 @@ impl DownTime {
 
     /// The worst target stands for the probe.
     pub(in crate::gameday) fn add_target(&mut self, other: DownTime) {
+        if other.down_us > self.down_us {
+            self.delay = other.delay;
+        }
         self.least_us = self.least_us.max(other.least_us);
         self.down_us = self.down_us.max(other.down_us);
         self.at_worst_us = self.at_worst_us.max(other.at_worst_us);
@@ -165,6 +177,16 @@ pub(in crate::gameday) fn measure(
     let is_stray =
         |t: &&Range<i64>| length_us(t) < 2 * step_us && t.end < time.end && Some(*t) != own;
     let strays = Times::of(unrest.iter().filter(is_stray).cloned());
+    let keeps_waiting = |outage: &Range<i64>| {
+        observers.outsiders().any(|track| track.waiting.contain(outage.end + step_us as i64))
+    };
+    let delay = if outages.is_empty() || !certain.is_empty() {
+        Delay::None
+    } else if outages.iter().all(keeps_waiting) {
+        Delay::Steady
+    } else {
+        Delay::NoResponse
+    };
     let open_ended = |t: &Range<i64>| t.start..if t.end == time.end { i64::MAX } else { t.end };
     DownTime {
         least_us: certain.iter().map(|t| length_us(t).saturating_sub(step_us)).sum(),
@@ -180,6 +202,7 @@ pub(in crate::gameday) fn measure(
         watched_until_us: time.end,
         interruptions: Vec::new(),
         lasting_errors_ppm: 0,
+        delay,
     }
 }
 

@@ -1,58 +1,46 @@
 //! Tests whether the extra runs of a game day cause the failures that they measure.
 //!
-//! A rate limit rejects a part of the requests, or all of them for a while (`lockouts`), with any
-//! status. If such failures outlast the undo or threaten an unexpected page, the extra runs pause
-//! and then resume. A target that works after the pause and then fails again has a rate limit, and
-//! the game day is inconclusive. Otherwise its failures count: a real outage can end during the
-//! pause too. Scheduled runs and alerts go on meanwhile (rule R20).
+//! A rate limit rejects all requests for a while, or lets only some through. If such failures have
+//! exceeded what the scenario allows, and threaten a page or outlast the undo, the extra runs
+//! pause. They pause only at a good run, so each outage is measured to its end: a rejected request
+//! uses up no allowance. Scheduled runs and alerts go on meanwhile (rule R20).
 //!
-//! A test of partial failures begins if they go on after the undo and `recoversWithin`, or if a
-//! scheduled run fails and the scenario does not expect the probe's alerts. A test of a lockout
-//! begins if it lasts 10 s beyond the undo, fails a scheduled run of a probe with alerts, or is the
-//! second in its step.
+//! The runs resume after a minute, and well after the undo. If the target then works at first, and
+//! fails again, it has a rate limit, and the game day is inconclusive. Otherwise the failures
+//! count.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
+use std::collections::BTreeSet;
 
-use probity_proto::check::CheckName;
 use probity_proto::times::SECOND_US;
+use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
 
-use super::{extra_runs, lockouts, step_runs, streaks};
-use crate::alerting::forecast::unnotified::lacks_alerts;
+use super::last_release::rate_limits as last_release;
+use super::limit_test::{Change, Counts, allowances, failures, may_alert};
+use super::{down_time, extra_runs, step_runs};
 use crate::checks::zones::excuses;
 use crate::checks::zones::record::zone_of;
 use crate::gameday::clocks::{self, Clock};
 use crate::gameday::faults::undo;
 use crate::gameday::timeline::{Event, note};
 use crate::gameday::traces;
-use crate::slo::fault_periods;
-use crate::state::State;
 use crate::state::facts::Moment;
-use crate::{checks, pair_prefix};
+use crate::state::{Rule, State};
 
-const PAUSE_US: i64 = 30 * SECOND_US;
-/// Most fixed windows last a minute at most.
-const LOCKOUT_PAUSE_US: i64 = 60 * SECOND_US;
-/// The failures get this long to return after the pause.
-const RETURN_US: i64 = 60 * SECOND_US;
-/// One prober must see this many separate failures within `PAUSE_US` for a test.
+/// The least length of the pause, and the time that the failures get to return. Most windows of a
+/// rate limit last a minute at most.
+const WINDOW_US: i64 = 60 * SECOND_US;
+/// Failures are examined for this long.
+const RECENT_US: i64 = 30 * SECOND_US;
+/// Rejections that last this long, or this many separate failures, look like a rate limit.
+const LOCKOUT_US: i64 = 10 * SECOND_US;
 const FAILURES_MIN: usize = 3;
-/// Scheduled runs threaten a page if at least this percentage of the runs fails, and this many.
-const THREATENING_RUNS: u64 = 9;
+/// Scheduled runs threaten a page if at least this percentage of the runs fails.
 const THREATENING_PERCENT: u64 = 30;
-/// This many bad runs after the pause confirm a rate limit.
-const RETURNS_MIN: u64 = 3;
-/// Good runs after the pause show a rate limit only if chance explains them less often than this.
-const CHANCE_PPM: u64 = 10_000;
-/// Failures that recur may still be going on for this long after the latest one.
-const RECENT_US: i64 = 8 * SECOND_US;
-/// Limits the work for a probe with many failing targets.
-const EXAMINED_MAX: usize = 200;
-
-fn allowances(day: &GameDayRecord) -> impl Iterator<Item = (&String, &ExtraAllowance)> {
-    day.evidence.iter().flat_map(|evidence| &evidence.extra_runs).flat_map(|extra| &extra.probes)
-}
+/// An undo can cause errors for this long, and a rate limit recovers within this time in a pause.
+const SETTLE_US: i64 = 10 * SECOND_US;
+/// An outage that begins and ends this close to the fault is the fault's own.
+const PROMPT_US: u64 = 3_000_000;
 
 /// Whether the result of a step must wait for a test that has begun.
 pub(in crate::gameday) fn is_testing(day: &GameDayRecord) -> bool {
@@ -65,27 +53,21 @@ pub(in crate::gameday) fn is_suspected(
     day: &GameDayRecord,
     plan: &GameDayPlan,
 ) -> bool {
-    let Some(clock) = clocks::of_step(state, plan, "").pop() else { return false };
-    let recurs = |probe: &str| {
-        count_failures(state, day, probe, state.now() - PAUSE_US) >= FAILURES_MIN
-            && count_failures(state, day, probe, state.now() - RECENT_US) > 0
-    };
-    let is_locked_out = |probe: &str| {
-        let found = lockouts::find(state, day, plan, probe, &clock);
-        lockouts::exceed_limits(state, day, plan, probe, &found)
-    };
-    allowances(day).any(|(probe, allowance)| {
-        allowance.limit_test() == LimitTest::None && (recurs(probe) || is_locked_out(probe))
-    })
+    if !state.follows(Rule::PauseAfterOutage) {
+        return last_release::is_suspected(state, day, plan);
+    }
+    let untested = allowances(day).filter(|(_, own)| own.limit_test() == LimitTest::None);
+    let mut all = untested.filter_map(|(probe, _)| Runs::of(state, day, plan, probe));
+    all.any(|runs| runs.is_suspect() && runs.failed_until_us() > state.now() - SETTLE_US)
 }
 
-/// Says why the game day cannot pass: the test of a lockout has given it more time to recover.
+/// Says why the game day cannot pass: the pause has given the service more time to recover.
 pub(in crate::gameday) fn doubt_about_pass(day: &GameDayRecord) -> Option<String> {
     let (probe, _) = allowances(day).find(|(_, a)| a.tests_lockout)?;
     Some(format!("{probe} kept failing until its extra runs paused for a suspected rate limit"))
 }
 
-/// Says why no failure of the game day proves anything, or returns `None`.
+/// Says why the failures of the last step prove nothing, or returns `None`.
 pub(in crate::gameday) fn doubt(day: &GameDayRecord) -> Option<String> {
     let (probe, _) = allowances(day).find(|(_, a)| a.limit_test() == LimitTest::Confirmed)?;
     Some(format!(
@@ -106,6 +88,7 @@ pub(in crate::gameday) fn advance(
         return;
     }
     let now = state.now();
+    let next = if state.follows(Rule::PauseAfterOutage) { next } else { last_release::next };
     let changes = allowances(day).filter_map(|(probe, old)| {
         Some((probe.clone(), next(state, day, plan, probe, old, deadline_us)?))
     });
@@ -114,41 +97,13 @@ pub(in crate::gameday) fn advance(
         if let Some(own) = extra_runs::of_mut(day).and_then(|extra| extra.probes.get_mut(&probe)) {
             own.set_limit_test(test);
             own.limit_test_at_us = now;
-            own.tests_lockout |= change == Change::PauseForLockout;
+            own.tests_lockout |= change == Change::PauseInOutage;
         }
         note(day, now, Event::ExtraRuns, Moment::exact(now), format!("{probe}: {text}"));
         traces::traces_changed(state, &plan.namespace, &[probe].into());
     }
     if let Some(reason) = doubt(day) {
         undo::give_up(state, day, &reason);
-    }
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Change {
-    Pause,
-    PauseForLockout,
-    Resume,
-    Clear,
-    Confirm,
-}
-
-impl Change {
-    /// The new stage of the test, and the text for the timeline.
-    fn describe(self) -> (LimitTest, &'static str) {
-        match self {
-            Change::Pause => {
-                (LimitTest::Paused, "paused for 30 s, to test whether they cause its failures")
-            }
-            Change::PauseForLockout => {
-                (LimitTest::Paused, "paused for 60 s, to test whether they cause its outage")
-            }
-            Change::Resume => (LimitTest::Resumed, "resumed"),
-            Change::Clear => (LimitTest::Cleared, "they are not the cause of its failures"),
-            Change::Confirm => {
-                (LimitTest::Confirmed, "stopped, because the failures returned with them")
-            }
-        }
     }
 }
 
@@ -160,169 +115,180 @@ fn next(
     allowance: &ExtraAllowance,
     deadline_us: Option<i64>,
 ) -> Option<Change> {
-    let since_us = allowance.limit_test_at_us;
-    let pause_us = if allowance.tests_lockout { LOCKOUT_PAUSE_US } else { PAUSE_US };
+    let (now, since_us) = (state.now(), allowance.limit_test_at_us);
+    let Some(runs) = Runs::of(state, day, plan, probe) else {
+        return is_over_without_runs(allowance);
+    };
     match allowance.limit_test() {
-        LimitTest::None if needs_test(state, day, plan, probe) => Some(Change::Pause),
-        LimitTest::None if needs_lockout_test(state, day, plan, probe, deadline_us) => {
-            Some(Change::PauseForLockout)
+        LimitTest::None if !runs.is_suspect() => None,
+        LimitTest::None if runs.works_again() => runs.needs_test().then_some(Change::Pause),
+        LimitTest::None => deadline_us.filter(|at_us| now >= *at_us).map(|_| Change::PauseInOutage),
+        // Scheduled runs fail too, so the rest of the fault is measured.
+        LimitTest::Paused if runs.ended_us.is_none() => {
+            (runs.failed_until_us() > since_us + SETTLE_US).then_some(Change::Clear)
         }
-        LimitTest::Paused if state.now() >= since_us + pause_us => Some(Change::Resume),
-        LimitTest::Resumed => {
-            let first_us = failures(day, probe, since_us).map(|bad| bad.from_us).min();
-            let earlier_us = since_us - pause_us - PAUSE_US;
-            let began_us = failures(day, probe, earlier_us).map(|bad| bad.from_us).min();
-            let began_us = began_us.map_or(earlier_us, |at_us| at_us.max(earlier_us));
-            let before = Counts::of(day, probe, began_us..since_us - pause_us);
-            let is_chance = first_us.is_some_and(|at_us| {
-                before.may_explain(Counts::of(day, probe, since_us..at_us).good)
-            });
-            let has_returned = Counts::of(day, probe, since_us..state.now()).bad >= RETURNS_MIN;
-            if has_returned && is_chance || state.now() >= since_us + RETURN_US {
-                Some(Change::Clear)
-            } else if has_returned {
-                Some(Change::Confirm)
-            } else {
-                None
-            }
+        LimitTest::Paused => {
+            let is_settled = runs.ended_us.is_some_and(|at_us| now >= at_us + 2 * SETTLE_US);
+            (is_settled && now >= since_us + WINDOW_US).then_some(Change::Resume)
         }
-        LimitTest::None | LimitTest::Paused | LimitTest::Cleared | LimitTest::Confirmed => None,
+        LimitTest::Resumed => runs.compare_with_pause(since_us),
+        LimitTest::Cleared | LimitTest::Confirmed => None,
     }
 }
 
-fn needs_test(state: &State, day: &GameDayRecord, plan: &GameDayPlan, probe: &str) -> bool {
-    let recent_us = state.now() - PAUSE_US;
-    let recurs_since = |since_us: i64| count_failures(state, day, probe, since_us) >= FAILURES_MIN;
-    let Some(clock) = clocks::of_step(state, plan, "").pop() else { return false };
-    let expected = streaks::expected(plan).filter(|e| e.probe == probe);
-    if !recurs_since(recent_us) || is_within_max_errors(day, plan, probe, &clock) {
-        return false;
-    }
-    let mut overruns = day.evidence.iter().flat_map(|evidence| &evidence.overruns);
-    let recent = Counts::of(day, probe, recent_us..state.now());
-    let would_page = may_alert(state, plan, probe, &clock)
-        && recent.bad >= THREATENING_RUNS
-        && recent.bad_percent() >= THREATENING_PERCENT
-        && (!fault_periods::may_fail(state, plan, probe) || overruns.any(|one| one.probe == probe));
-    let recovery_us = expected.map(|e| e.recovers_within_us).max().unwrap_or(0) as i64;
-    let undone_us = clocks::relief_us(state, &plan.steps[clock.entries]);
-    would_page || undone_us.is_some_and(|at_us| recurs_since(recent_us.max(at_us + recovery_us)))
+/// Ends a test whose failures no longer count, because their prober has become unhealthy.
+fn is_over_without_runs(allowance: &ExtraAllowance) -> Option<Change> {
+    matches!(allowance.limit_test(), LimitTest::Paused | LimitTest::Resumed)
+        .then_some(Change::Clear)
 }
 
-fn needs_lockout_test(
-    state: &State,
-    day: &GameDayRecord,
-    plan: &GameDayPlan,
-    probe: &str,
-    deadline_us: Option<i64>,
-) -> bool {
-    let Some(clock) = clocks::of_step(state, plan, "").pop() else { return false };
-    let found = lockouts::find(state, day, plan, probe, &clock);
-    // The former holder of a role fails the role's probe for good.
-    if found.is_empty() || streaks::expected(plan).all(|e| e.probe != probe) {
-        return false;
-    }
-    let undone_us = clocks::relief_us(state, &plan.steps[clock.entries.clone()]);
-    let outlasts_undo = undone_us.is_some_and(|at_us| found.iter().any(|one| one.outlasts(at_us)));
-    if outlasts_undo && deadline_us.is_some_and(|at_us| state.now() >= at_us) {
-        return true;
-    }
-    let recurs = found.iter().any(|one| one.is_recurrence);
-    (outlasts_undo || recurs || may_alert(state, plan, probe, &clock))
-        && !is_within_max_errors(day, plan, probe, &clock)
-        && lockouts::exceed_limits(state, day, plan, probe, &found)
-}
-
-fn is_within_max_errors(
-    day: &GameDayRecord,
-    plan: &GameDayPlan,
-    probe: &str,
-    clock: &Clock<'_>,
-) -> bool {
-    let extra = step_runs::extra_of_probe(day, probe, clock.entries.clone());
-    let bad: u64 = extra.clone().map(|runs| runs.bad).sum();
-    let all: u64 = extra.map(|runs| runs.bad + runs.good).sum();
-    let expected = streaks::expected(plan).filter(|e| e.probe == probe);
-    let max_ppm = expected.filter_map(|e| e.errors_max_ppm).min();
-    max_ppm.is_some_and(|ppm| bad * 1_000_000 <= all * u64::from(ppm))
-}
-
-/// Whether the probe has alerts, and a run that counts for them has failed in this step.
-fn may_alert(state: &State, plan: &GameDayPlan, probe: &str, clock: &Clock<'_>) -> bool {
-    let checks = checks::records_of_probe(state, &plan.namespace, probe);
-    let mut voters = checks.flat_map(|check| state.voters.prefix(&pair_prefix(&check.check)));
-    voters.any(|voter| voter.last_bad_at_us >= clock.ordered_us)
-        && !lacks_alerts(state, &plan.namespace, probe)
-}
-
-/// The runs of a probe in some time, on the targets that have failed.
-#[derive(Default)]
-struct Counts {
-    good: u64,
-    bad: u64,
-}
-
-impl Counts {
-    fn of(day: &GameDayRecord, probe: &str, time: Range<i64>) -> Counts {
-        let failed = BTreeSet::from_iter(failures(day, probe, 0).map(|bad| &bad.check));
-        let all = day.evidence.iter().flat_map(|evidence| &evidence.streaks);
-        let mut counts = Counts::default();
-        for streak in all.filter(|streak| !streak.is_wait && failed.contains(&streak.check)) {
-            let length_us = streak.until_us.min(time.end) - streak.from_us.max(time.start);
-            let count = if streak.is_bad { &mut counts.bad } else { &mut counts.good };
-            *count += (length_us.max(0) as u64).div_ceil(streak.step_us.max(1));
-        }
-        counts
-    }
-
-    fn bad_percent(&self) -> u64 {
-        100 * self.bad / (self.good + self.bad).max(1)
-    }
-
-    /// Whether random failures at this rate can leave so many consecutive good runs.
-    fn may_explain(&self, good_runs: u64) -> bool {
-        let all = (self.good + self.bad).max(1);
-        (0..good_runs).fold(1_000_000, |ppm, _| ppm * self.good / all) >= CHANCE_PPM
-    }
-}
-
-fn failures<'a>(
+/// The runs of a probe's failing targets in the latest step, from the probers outside its faults.
+struct Runs<'a> {
+    state: &'a State,
     day: &'a GameDayRecord,
+    plan: &'a GameDayPlan,
     probe: &'a str,
-    since_us: i64,
-) -> impl Iterator<Item = &'a RunStreak> {
-    day.evidence.iter().flat_map(|evidence| &evidence.streaks).filter(move |streak| {
-        streak.is_bad
-            && streak.until_us > since_us
-            && CheckName::parse(&streak.check).is_some_and(|name| name.probe == probe)
-    })
+    clock: Clock<'a>,
+    /// When the last fault of the step ended.
+    ended_us: Option<i64>,
+    streaks: Vec<&'a RunStreak>,
 }
 
-/// The most separate failures that one prober has seen of one target since this time.
-///
-/// The probers of a zone take turns, so a shared limit can reject all runs of one of them. The good
-/// runs of the others then separate its failures.
-fn count_failures(state: &State, day: &GameDayRecord, probe: &str, since_us: i64) -> usize {
-    let mut counts: BTreeMap<(&str, &str), usize> = BTreeMap::new();
-    for bad in failures(day, probe, since_us).take(EXAMINED_MAX) {
-        // A prober inside the fault must not cost the others their runs.
-        let mut faults = day.plan.iter().flat_map(|plan| clocks::faults_of(state, &plan.steps));
-        if faults.any(|fault| excuses::is_inside(state, fault, &bad.prober)) {
-            continue;
+impl<'a> Runs<'a> {
+    /// Returns `None` if no run has failed.
+    fn of(
+        state: &'a State,
+        day: &'a GameDayRecord,
+        plan: &'a GameDayPlan,
+        probe: &'a str,
+    ) -> Option<Runs<'a>> {
+        let clock = clocks::of_step(state, plan, "").pop()?;
+        let steps = &plan.steps[clock.entries.clone()];
+        let faults = clocks::faults_of(state, steps);
+        let is_outside =
+            |s: &&RunStreak| !faults.clone().any(|f| excuses::is_inside(state, f, &s.prober));
+        let bad = failures(day, probe, clock.ordered_us).filter(is_outside);
+        let failed = BTreeSet::from_iter(bad.map(|streak| &streak.check));
+        if failed.is_empty() {
+            return None;
         }
-        let from_us = bad.from_us.max(since_us);
         let all = day.evidence.iter().flat_map(|evidence| &evidence.streaks);
-        let peers = all.filter(|good| {
-            !good.is_bad
-                && !good.is_wait
-                && good.until_us > from_us
-                && good.check == bad.check
-                && zone_of(state, &good.prober) == zone_of(state, &bad.prober)
-        });
-        let overlaps =
-            peers.map(|good| good.until_us.min(bad.until_us) - good.from_us.max(from_us));
-        let runs = overlaps.max().unwrap_or(0) / bad.step_us.max(1) as i64;
-        *counts.entry((&bad.check, &bad.prober)).or_default() += runs.max(1) as usize;
+        let own = all.filter(|s| s.until_us > clock.ordered_us && failed.contains(&s.check));
+        let streaks = own.filter(|streak| !streak.is_wait).filter(is_outside).collect();
+        let planned = steps.iter().map(|step| step.faults.len()).sum();
+        let ended = faults.filter(|fault| fault.ended_at_us != 0).count();
+        let ended_us = (ended == planned || day.phase() == GameDayPhase::Settling)
+            .then_some(clock.undone.at_us);
+        Some(Runs { state, day, plan, probe, clock, ended_us, streaks })
     }
-    counts.into_values().max().unwrap_or(0)
+
+    fn bad(&self) -> impl Iterator<Item = &RunStreak> + Clone {
+        self.streaks.iter().copied().filter(|streak| streak.is_bad)
+    }
+
+    fn failed_until_us(&self) -> i64 {
+        self.bad().map(|streak| streak.until_us).max().unwrap_or(0)
+    }
+
+    fn lockouts(&self) -> impl Iterator<Item = &RunStreak> + Clone {
+        let is_long =
+            |s: &&RunStreak| s.until_us - s.from_us >= LOCKOUT_US.max(3 * s.step_us as i64);
+        self.bad().filter(|streak| streak.is_rejected).filter(is_long)
+    }
+
+    /// Whether one prober has seen this many of these failures on one target.
+    fn recur<'s>(&self, all: impl Iterator<Item = &'s RunStreak>, count: usize) -> bool {
+        let mut places = Vec::from_iter(all.map(|streak| (&streak.check, &streak.prober)));
+        places.sort_unstable();
+        places.chunk_by(|a, b| a == b).any(|same| same.len() >= count)
+    }
+
+    fn recur_since(&self, since_us: i64) -> bool {
+        let since_us = since_us.max(self.state.now() - RECENT_US);
+        self.recur(self.bad().filter(|streak| streak.until_us > since_us), FAILURES_MIN)
+    }
+
+    /// Whether the latest failures look like a rate limit, and decide the result.
+    fn is_suspect(&self) -> bool {
+        let is_recent = |lockout: &RunStreak| lockout.until_us > self.state.now() - RECENT_US;
+        let follows_fault = |lockout: &RunStreak| {
+            lockout.from_us.abs_diff(self.clock.injected.at_us) <= PROMPT_US
+                && self.ended_us.is_some_and(|at_us| lockout.until_us.abs_diff(at_us) <= PROMPT_US)
+        };
+        let is_limited = self.recur_since(0)
+            || self.lockouts().any(|lockout| is_recent(lockout) && !follows_fault(lockout));
+        is_limited && self.plan.expect.iter().any(|expectation| self.miss(expectation))
+    }
+
+    /// Whether the failures have exceeded what an expectation allows in this step.
+    fn miss(&self, expectation: &Expectation) -> bool {
+        let Some(Expect::Verdict(e)) = &expectation.expect else { return false };
+        let clock = clocks::of_step(self.state, self.plan, &expectation.step).pop();
+        let Some(clock) = clock.filter(|clock| clock.until_us == i64::MAX) else { return false };
+        if e.probe != self.probe || e.explores {
+            return false;
+        }
+        if e.recovers_within_us > 0 || e.verdict() == Verdict::Down {
+            let Some(due_us) = self.ended_us.map(|at_us| at_us + e.recovers_within_us as i64)
+            else {
+                return false;
+            };
+            let is_late = e.recovers_within_us > 0 && self.failed_until_us() > due_us + SETTLE_US;
+            return is_late || self.recur_since(due_us);
+        }
+        if let limit_us @ 1.. = e.outage_max_us.max(e.within_us) {
+            let time = down_time::of_step(self.state, self.day, self.probe, &clock);
+            // A shared limit can reject all runs of one prober, which raises only the upper bound.
+            let doubted_us = limit_us + 2 * SETTLE_US as u64;
+            return time.is_some_and(|t| t.least_us > limit_us || t.greatest_us > doubted_us);
+        }
+        // Even if all later runs are good, the errors so far exceed `maxErrors`.
+        clock.entries.clone().any(|entry| {
+            let extra = step_runs::extra_of_probe(self.day, self.probe, entry..entry + 1);
+            let (bad, all) = extra
+                .map(step_runs::outside)
+                .fold((0, 0), |(bad, all), runs| (bad + runs.bad, all + runs.bad + runs.good));
+            let hold_us = self.plan.steps[entry].hold_us.max(1);
+            let passed_us = self.state.now().abs_diff(clock.injected.at_us).min(hold_us);
+            let ppm = u128::from(bad * 1_000_000 / all.max(1)) * u128::from(passed_us);
+            let max_ppm = e.errors_max_ppm.unwrap_or(0);
+            max_ppm == 0 || ppm > u128::from(max_ppm) * u128::from(hold_us)
+        })
+    }
+
+    /// Whether the latest lockout is over, or another prober of its zone has just had a good run.
+    fn works_again(&self) -> bool {
+        let Some(lockout) = self.lockouts().max_by_key(|s| s.until_us) else { return true };
+        let zone = zone_of(self.state, &lockout.prober);
+        let mut good = self.streaks.iter().filter(|s| !s.is_bad && s.check == lockout.check);
+        good.any(|streak| {
+            streak.until_us + PROMPT_US as i64 >= lockout.until_us
+                && zone_of(self.state, &streak.prober) == zone
+        })
+    }
+
+    fn needs_test(&self) -> bool {
+        let now = self.state.now();
+        let recent = Counts::sum(self.streaks.iter().copied(), now - RECENT_US..now);
+        let threatens_page = may_alert(self.state, self.plan, self.probe, &self.clock)
+            && (recent.bad_percent() >= THREATENING_PERCENT || self.lockouts().next().is_some());
+        let outlasts_undo =
+            self.ended_us.is_some_and(|at_us| self.failed_until_us() > at_us + SETTLE_US);
+        threatens_page || outlasts_undo || self.recur(self.lockouts(), 2)
+    }
+
+    /// Ends the test once the failures have returned, or have had the time for it.
+    fn compare_with_pause(&self, resumed_us: i64) -> Option<Change> {
+        let count = |time| Counts::sum(self.streaks.iter().copied(), time);
+        let now = self.state.now();
+        if count(resumed_us..now).bad < FAILURES_MIN as u64 {
+            return (now >= resumed_us + WINDOW_US).then_some(Change::Clear);
+        }
+        let (later, earlier): (Vec<_>, Vec<_>) = self.bad().partition(|s| s.until_us > resumed_us);
+        let returned_us = later.iter().map(|streak| streak.from_us).min()?;
+        let began_us = earlier.iter().map(|streak| streak.from_us).min().unwrap_or(resumed_us);
+        let is_chance =
+            count(began_us..resumed_us).may_explain(count(resumed_us..returned_us).good);
+        Some(if is_chance { Change::Clear } else { Change::Confirm })
+    }
 }

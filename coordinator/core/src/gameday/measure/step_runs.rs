@@ -1,6 +1,7 @@
 //! Counts the runs that were due while a step's faults were in force. "The probe stayed up" and
 //! "the alert did not fire" mean nothing without such runs (rule R15).
 
+use std::borrow::Cow;
 use std::ops::Range;
 
 use probity_proto::bugs::{self, Bug};
@@ -9,10 +10,11 @@ use probity_proto::v1::*;
 
 use super::extra_runs;
 use crate::checks::assign::{self, SlotSpan};
+use crate::checks::zones::excuses;
 use crate::checks::{self, verdict};
 use crate::gameday::clocks;
 use crate::gameday::faults::commands;
-use crate::state::State;
+use crate::state::{Rule, State};
 
 /// How many pairs of a step and a check are counted separately. Each report writes them again.
 const ENTRIES_MAX: usize = 1_000;
@@ -32,6 +34,39 @@ fn by_step(state: &State, key: &str, span: &SlotSpan<'_>) -> Vec<(u32, Range<u64
     (0..).zip(plan.into_iter().flat_map(|plan| &plan.steps)).filter_map(slots).collect()
 }
 
+/// Whether a prober stands inside a fault of this entry's step, while another one of its check
+/// does not.
+fn is_inside(state: &State, key: &str, entry: u32, span: &SlotSpan<'_>) -> bool {
+    let plan = state.game_days.get(key).and_then(|day| day.plan.as_ref());
+    let Some(plan) = plan.filter(|_| state.follows(Rule::Reach)) else { return false };
+    let round = clocks::rounds(plan).find(|round| round.contains(&(entry as usize)));
+    let faults = clocks::faults_of(state, &plan.steps[round.unwrap_or_default()]);
+    let is_hit = |prober: &str| faults.clone().any(|f| excuses::is_inside(state, f, prober));
+    is_hit(&span.assignment.prober)
+        && verdict::counting(state, &span.assignment.check).any(|a| !is_hit(&a.prober))
+}
+
+/// The count of the runs with this outcome from probers inside the fault.
+fn inside_count(runs: &mut StepRuns, class: Class) -> Option<&mut u64> {
+    match class {
+        Class::Good => Some(&mut runs.good_inside),
+        Class::Bad => Some(&mut runs.bad_inside),
+        Class::Missed => None,
+    }
+}
+
+/// The runs of the probers outside the fault.
+pub(in crate::gameday) fn outside(runs: &StepRuns) -> Cow<'_, StepRuns> {
+    if runs.good_inside + runs.bad_inside == 0 {
+        return Cow::Borrowed(runs);
+    }
+    Cow::Owned(StepRuns {
+        good: runs.good.saturating_sub(runs.good_inside),
+        bad: runs.bad.saturating_sub(runs.bad_inside),
+        ..runs.clone()
+    })
+}
+
 /// Moves the outcomes in `span`, which the game day `key` has counted, to its missed runs.
 pub(in crate::gameday) fn recount_as_missed(
     state: &mut State,
@@ -40,6 +75,7 @@ pub(in crate::gameday) fn recount_as_missed(
     span: &SlotSpan<'_>,
 ) {
     for (step, slots) in by_step(state, key, span) {
+        let is_inside = is_inside(state, key, step, span);
         let evidence = state.game_days.get_mut(key).and_then(|day| day.evidence.as_mut());
         let Some(evidence) = evidence else { continue };
         let runs = entry(&mut evidence.runs, step, probe, &span.assignment.check);
@@ -51,6 +87,9 @@ pub(in crate::gameday) fn recount_as_missed(
         let moved = (slots.end - slots.start).min(*counted);
         *counted -= moved;
         runs.missed += moved;
+        if is_inside && let Some(inside) = inside_count(runs, span.reason.class()) {
+            *inside = inside.saturating_sub(moved);
+        }
         if span.slower_than > 0 {
             runs.slow = runs.slow.saturating_sub(moved);
         }
@@ -67,6 +106,7 @@ pub(in crate::gameday) fn add(state: &mut State, key: &str, probe: &str, span: &
     let is_bad = span.reason.class() == Class::Bad || span.slower_than > 0;
     for (step, slots) in by_step(state, key, span) {
         let count = slots.end - slots.start;
+        let is_inside = is_inside(state, key, step, span);
         let evidence = state.game_days.get_mut(key).and_then(|day| day.evidence.as_mut());
         let Some(evidence) = evidence else { continue };
         let runs = entry(&mut evidence.runs, step, probe, &span.assignment.check);
@@ -74,6 +114,9 @@ pub(in crate::gameday) fn add(state: &mut State, key: &str, probe: &str, span: &
             Class::Good => runs.good += count,
             Class::Bad => runs.bad += count,
             Class::Missed => runs.missed += count,
+        }
+        if is_inside && let Some(inside) = inside_count(runs, span.reason.class()) {
+            *inside += count;
         }
         if span.slower_than > 0 {
             runs.slow += count;
@@ -96,10 +139,14 @@ pub(in crate::gameday) fn add_extra(
     span: &SlotSpan<'_>,
 ) {
     for (step, _) in by_step(state, key, span) {
+        let is_inside = is_inside(state, key, step, span);
         let Some(extra) = state.game_days.get_mut(key).and_then(extra_runs::of_mut) else { return };
         let runs = entry(&mut extra.counts, step, probe, &span.assignment.check);
         runs.good += u64::from(span.reason.class() == Class::Good);
         runs.bad += u64::from(span.reason.class() == Class::Bad);
+        if is_inside && let Some(inside) = inside_count(runs, span.reason.class()) {
+            *inside += 1;
+        }
     }
 }
 

@@ -52,7 +52,8 @@ fn describe(m: &Measured) -> String {
             let how =
                 if note.contains(NOT_BACK) { format!(", and {NOT_BACK}") } else { String::new() };
             let Some(PartialErrors { percent, length_us }) = &m.partial_errors else {
-                return format!("{subject} was down for {time}{limit}{how}");
+                let what = if m.delay() == Delay::None { "was down" } else { "gave no response" };
+                return format!("{subject} {what} for {time}{limit}{how}");
             };
             let errors = format!("{percent}% errors for {}", measured(*length_us as f64 / 1e6));
             format!("{subject} had {errors}, counted as an outage of {time}{limit}{how}")

@@ -5,7 +5,7 @@ use probity_proto::v1::*;
 
 use super::judge;
 use crate::gameday::clocks;
-use crate::gameday::faults::senders;
+use crate::gameday::faults::{self, senders};
 use crate::gameday::measure::step_runs;
 use crate::state::State;
 
@@ -27,8 +27,9 @@ pub(in crate::gameday) fn doubt(state: &State, day: &GameDayRecord) -> Option<St
         if expects_other || runs.any(|runs| runs.bad + runs.slow > 0) {
             return None;
         }
-        plan.steps[round]
-            .chunks(1)
-            .find_map(|step| senders::doubt(state, plan, &judged, clocks::faults_of(state, step)))
+        plan.steps[round].iter().find_map(|step| {
+            let all = clocks::faults_of(state, std::slice::from_ref(step));
+            senders::doubt(state, plan, &judged, all.filter(|f| !faults::is_idle(state, step, f)))
+        })
     })
 }

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use probity_proto::shortfall;
 use probity_proto::units::SECOND_US;
 use probity_proto::v1::*;
 
@@ -13,7 +14,7 @@ use crate::checks::account;
 use crate::gameday::faults::ended_early;
 use crate::gameday::faults::helpers;
 use crate::gameday::measure::sightings::SIGHTINGS_MAX;
-use crate::gameday::measure::{down_time, partial_errors};
+use crate::gameday::measure::{down_time, partial_errors, rate_limits};
 use crate::gameday::{clocks, faults};
 use crate::slo;
 use crate::state::State;
@@ -97,7 +98,7 @@ pub fn tested_ppm<'f>(faults: impl Iterator<Item = &'f FaultRecord>) -> Option<u
 /// Returns the result and the reason for it. The reason is empty if the game day passed.
 ///
 /// The result is inconclusive if the undo of a fault was not verified. It is also inconclusive if a
-/// fault ended early or had no effect, because the game day then tested less than planned.
+/// fault ended early, had no effect or missed a host, because the game day then tested too little.
 /// Otherwise one missed expectation fails it, and one without evidence makes it inconclusive.
 pub(crate) fn result(
     state: &State,
@@ -128,7 +129,7 @@ pub(crate) fn result(
     if day.measured.is_empty() && day.evidence.is_some() {
         return (GameDayResult::Inconclusive, NOTHING_MEASURED.to_owned());
     }
-    if let Some(doubt) = crate::gameday::measure::rate_limits::doubt_about_pass(day) {
+    if let Some(doubt) = rate_limits::doubt_about_pass(day) {
         return (GameDayResult::Inconclusive, doubt);
     }
     (GameDayResult::Passed, String::new())
@@ -148,7 +149,9 @@ fn doubts(state: &State, day: &GameDayRecord) -> Vec<String> {
     if early.len() > EARLY_NAMED_MAX {
         doubts.push(format!("{} more faults ended early", early.len() - EARLY_NAMED_MAX));
     }
-    let mut unseen = faults.iter().filter(|f| f.seen_at_us == 0 && !ended_early(f));
+    let steps = || day.plan.iter().flat_map(|plan| &plan.steps);
+    let is_idle = |f: &FaultRecord| steps().any(|step| faults::is_idle(state, step, f));
+    let mut unseen = faults.iter().filter(|f| f.seen_at_us == 0 && !ended_early(f) && !is_idle(f));
     if let Some(first) = unseen.next() {
         let (kind, prober, detail) = (faults::kind_of(first), &first.prober, &first.detail);
         doubts.push(format!("{kind} on {prober} had no effect, so it tested nothing: {detail}"));
@@ -156,6 +159,8 @@ fn doubts(state: &State, day: &GameDayRecord) -> Vec<String> {
             doubts.push(format!("{more} more faults had no effect"));
         }
     }
+    let all = steps().chain(day.plan.iter().flat_map(|plan| &plan.load));
+    doubts.extend(BTreeSet::from_iter(all.flat_map(|step| shortfall::describe(step, "reached"))));
     if day.evidence.as_ref().is_some_and(|evidence| evidence.sightings_dropped > 0) {
         doubts.push(format!("probes and alerts changed more than {SIGHTINGS_MAX} times"));
     }
@@ -202,8 +207,10 @@ fn measure(state: &State, day: &GameDayRecord, plan: &GameDayPlan) -> Vec<Measur
     };
     for line in lines.iter_mut().filter(|line| line.kind() == MeasuredKind::Outage) {
         let clock = clocks::of_step(state, plan, &line.step).pop();
-        let errors = clock.and_then(|clock| partial_errors::of_step(day, &line.subject, &clock));
-        line.partial_errors = errors;
+        let Some(clock) = clock else { continue };
+        line.partial_errors = partial_errors::of_step(day, &line.subject, &clock);
+        let time = down_time::of_step(state, day, &line.subject, &clock);
+        line.set_delay(time.map_or(Delay::None, |time| time.delay));
     }
     lines
 }

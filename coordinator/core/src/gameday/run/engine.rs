@@ -156,7 +156,9 @@ pub(crate) fn abort(state: &mut State, op: &AbortGameDay) -> Result<(), Refused>
 /// Aborts every running game day. Called on a halt, which is an emergency stop of all faults in the
 /// cluster.
 pub(crate) fn on_halt(state: &mut State) {
-    abort_all(state, "halted");
+    let reason = state.meta().halt.as_ref().map(|halt| halt.reason.as_str());
+    let reason = reason.filter(|text| !text.is_empty()).map(|text| format!("halted: {text}"));
+    abort_all(state, reason.as_deref().unwrap_or("halted"));
 }
 
 fn abort_all(state: &mut State, reason: &str) {

@@ -75,6 +75,7 @@ pub(in crate::gameday) fn adopt(state: &State, day: &mut GameDayRecord, old: &Ga
             continue;
         }
         step.faults.truncate(new.faults.len());
+        step.shortfalls.clone_from(&new.shortfalls);
         for (fault, new) in step.faults.iter_mut().zip(&new.faults) {
             fault.prober.clone_from(&new.prober);
             fault.spec.clone_from(&new.spec);

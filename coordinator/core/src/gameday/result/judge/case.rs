@@ -1,5 +1,7 @@
 //! The evidence about one probe or alert in one step, and the line of the report that it leads to.
 
+use std::borrow::Cow;
+
 use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::*;
 
@@ -61,6 +63,8 @@ pub(super) struct Case<'a> {
     pub(super) probe: Option<&'a str>,
     /// Whether the expectation is about the probe itself. Only then do extra runs count.
     pub(super) is_about_runs: bool,
+    /// Whether the expectation is that the service keeps working, or works again in time.
+    pub(super) expects_up: bool,
 }
 
 impl Case<'_> {
@@ -75,14 +79,17 @@ impl Case<'_> {
 
     /// Whether each fault of the step had an effect, lasted for its time, and was undone.
     fn ran_as_planned(&self) -> bool {
-        let is_whole = |fault: &FaultRecord| {
-            fault.state() == FaultState::Undone
-                && fault.seen_at_us != 0
-                && !faults::ended_early(fault)
-        };
-        let mut planned =
-            self.plan.steps[self.clock.entries.clone()].iter().flat_map(|s| &s.faults);
-        planned.all(|fault| self.state.faults.get(&fault.fault_id).is_some_and(is_whole))
+        self.plan.steps[self.clock.entries.clone()].iter().all(|step| {
+            let is_whole = |fault: &FaultRecord| {
+                fault.state() == FaultState::Undone
+                    && (fault.seen_at_us != 0 || faults::is_idle(self.state, step, fault))
+                    && !faults::ended_early(fault)
+            };
+            let mut records = step.faults.iter().map(|f| self.state.faults.get(&f.fault_id));
+            // A service that fails under a part of the fault would also fail under all of it.
+            (step.shortfalls.is_empty() || self.expects_up)
+                && records.all(|record| record.is_some_and(is_whole))
+        })
     }
 
     /// The bad runs and all runs during one entry of the plan.
@@ -155,14 +162,21 @@ impl Case<'_> {
         first_good.filter(|_| self.was(Reading::Bad))
     }
 
-    pub(super) fn runs(&self) -> impl Iterator<Item = &StepRuns> + Clone {
+    pub(super) fn runs(&self) -> impl Iterator<Item = Cow<'_, StepRuns>> + Clone {
         step_runs::of_probe(self.day, self.probe.unwrap_or(""), self.clock.entries.clone())
+            .map(|runs| self.counted(runs))
             .chain(self.extra_runs())
     }
 
-    pub(super) fn extra_runs(&self) -> impl Iterator<Item = &StepRuns> + Clone {
+    pub(super) fn extra_runs(&self) -> impl Iterator<Item = Cow<'_, StepRuns>> + Clone {
         let probe = if self.is_about_runs { self.subject } else { "" };
-        step_runs::extra_of_probe(self.day, probe, self.clock.entries.clone())
+        let all = step_runs::extra_of_probe(self.day, probe, self.clock.entries.clone());
+        all.map(|runs| self.counted(runs))
+    }
+
+    /// A prober inside the fault fails whether or not the service works.
+    fn counted<'r>(&self, runs: &'r StepRuns) -> Cow<'r, StepRuns> {
+        if self.expects_up { step_runs::outside(runs) } else { Cow::Borrowed(runs) }
     }
 
     fn extra_pace_us(&self) -> Option<u64> {

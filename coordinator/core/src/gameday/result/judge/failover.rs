@@ -32,16 +32,16 @@ pub(super) fn outage(case: &Case<'_>, limit_us: u64) -> Line {
     let is_watched = case.is_reported(clock.undone.at_us + rejoin_us(limit_us) as i64);
     line.is_open = case.is_current() && !(is_back && is_watched);
     let at_least = format!("at least {}", measured(time.down_us as f64 / 1e6));
-    let text = if time.is_over() { "" } else { &at_least };
+    let text = if time.is_exact(case.step_us()) { "" } else { &at_least };
+    let began_later = time.lasting.iter().any(|outage| outage.start >= clock.undone.at_us);
+    let after_undo = if began_later { "; an outage began after the undo" } else { "" };
     let mut line = line.judged(bounds.least_us <= limit_us, text, steady::counts(case));
     if time.is_over() {
         line.measured.bounds = Some(bounds);
     }
     if !line.measured.ok {
         line.stands_alone = true;
-        if time.lasting.iter().any(|outage| outage.start >= clock.undone.at_us) {
-            line.measured.note += "; an outage began after the undo";
-        }
+        line.measured.note += after_undo;
     } else if let Some(doubt) = case.doubt() {
         return line.unknown(doubt);
     }
@@ -61,8 +61,8 @@ pub(super) fn outage(case: &Case<'_>, limit_us: u64) -> Line {
     if clock.entries.clone().any(|entry| case.errors_in(entry).0 > explained) {
         steady::note_bad_runs(case, &mut line);
     }
-    line.measured.note =
-        format!("at most {}; {}", measured(bounds.greatest_us as f64 / 1e6), steady::sample(case));
+    let at_most = measured(bounds.greatest_us as f64 / 1e6);
+    line.measured.note = format!("at most {at_most}; {}{after_undo}", steady::sample(case));
     line
 }
 

@@ -148,8 +148,17 @@ pub(in crate::gameday) fn measure(
     lines.retain(|line| !(day.abort_asked && line.is_open && line.measured.unknown));
     if let Some(doubt) = rate_limits::doubt(day) {
         let is_doubted = |m: &Measured| !m.ok && m.kind() != MeasuredKind::Check;
+        // The test concerns the last step. An earlier step that has failed stays failed.
+        let last = clocks::of_step(state, plan, "")
+            .pop()
+            .filter(|_| state.follows(Rule::PauseAfterOutage));
+        let first = last.map_or(0, |clock| clock.entries.start);
         let mark = |line: Line| {
-            if is_doubted(&line.measured) { line.unknown(doubt.clone()) } else { line }
+            if is_doubted(&line.measured) && line.position >= first {
+                line.unknown(doubt.clone())
+            } else {
+                line
+            }
         };
         lines = lines.into_iter().map(mark).collect();
     }
@@ -195,7 +204,9 @@ fn of_expectation(
     let subject = &*subject;
     let probe = probe_of(state, plan, expectation);
     let is_about_runs = matches!(expectation.expect, Some(Expect::Verdict(_)));
-    let case = |clock| Case { state, day, plan, clock, subject, probe, is_about_runs };
+    let expects_up = matches!(&expectation.expect, Some(Expect::Verdict(e)) if e.verdict() == Verdict::Up)
+        && !expects_outage(expectation);
+    let case = |clock| Case { state, day, plan, clock, subject, probe, is_about_runs, expects_up };
     let cases: Vec<Case<'_>> =
         clocks::of_step(state, plan, &expectation.step).into_iter().map(case).collect();
     // Without `step`, an outage is expected of the steps that disturb the probe, if any does.

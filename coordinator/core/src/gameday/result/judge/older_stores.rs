@@ -71,7 +71,7 @@ pub(super) fn stays_up(case: &Case<'_>, line: Line, errors_max_ppm: Option<u32>)
         case.extra_runs().any(|runs| runs.bad > runs.good)
             || errors_max_ppm.is_none() && had_outage(case)
     } else {
-        case.runs().any(|runs| step_runs::is_short_outage(case.state, runs))
+        case.runs().any(|runs| step_runs::is_short_outage(case.state, &runs))
     };
     if is_failing {
         let note = format!("{}; too short for the verdict down", steady::counts(case));

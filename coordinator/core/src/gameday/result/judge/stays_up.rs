@@ -102,5 +102,5 @@ fn lacks_good_runs(case: &Case<'_>) -> bool {
     if case.extra_runs().next().is_some() {
         return case.extra_runs().any(|runs| runs.bad > runs.good);
     }
-    case.runs().any(|runs| step_runs::is_short_outage(case.state, runs))
+    case.runs().any(|runs| step_runs::is_short_outage(case.state, &runs))
 }

@@ -1,6 +1,8 @@
 //! Judges the expectations that something does not happen. Each needs runs as evidence, because
 //! nothing happens to a probe that does not run.
 
+use std::collections::BTreeMap;
+
 use probity_proto::units::format_duration;
 use probity_proto::v1::*;
 use probity_proto::{key, percent};
@@ -25,8 +27,18 @@ pub(super) fn counts(case: &Case<'_>) -> String {
     if case.probe.is_none() {
         return String::new();
     }
-    let sum = |count: fn(&StepRuns) -> u64| case.runs().map(count).sum::<u64>();
-    format!("runs during the fault: {} good, {} bad", sum(|r| r.good), sum(|r| r.bad))
+    // The members of a parallel step count the same runs, so only the levels of a ramp add up.
+    let mut members: BTreeMap<&str, (u64, u64)> = BTreeMap::new();
+    for entry in case.clock.entries.clone() {
+        let (bad, all) = case.errors_in(entry);
+        let sums = members.entry(&case.plan.steps[entry].name).or_default();
+        *sums = (sums.0 + all - bad, sums.1 + bad);
+    }
+    let describe = |(name, (good, bad)): (&&str, &(u64, u64))| {
+        let fault = if members.len() == 1 { "the fault" } else { name };
+        format!("during {fault}: {good} good, {bad} bad")
+    };
+    format!("runs {}", Vec::from_iter(members.iter().map(describe)).join("; "))
 }
 
 /// Like [`counts`], with the share of failures that good runs miss one time in twenty.

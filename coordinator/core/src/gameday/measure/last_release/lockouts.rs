@@ -11,9 +11,9 @@ use probity_proto::times::SECOND_US;
 use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
 
-use super::down_time;
 use crate::checks::zones::excuses;
 use crate::gameday::clocks::{self, Clock};
+use crate::gameday::measure::down_time;
 use crate::state::State;
 
 /// A lockout lasts at least this long, and has at least this many runs.
