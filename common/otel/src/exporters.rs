@@ -7,7 +7,6 @@
 
 use std::time::Duration;
 
-use opentelemetry_otlp::tonic_types::transport::{Certificate, ClientTlsConfig, Identity};
 use opentelemetry_otlp::{
     MetricExporter, SpanExporter, WithExportConfig, WithHttpConfig, WithTonicConfig,
 };
@@ -15,13 +14,21 @@ use rustls::RootCertStore;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
+use tonic::transport::{Certificate, Channel, ClientTlsConfig, Identity};
 
 use crate::endpoint::{Endpoint, Given, Protocol};
 use crate::failure::Hints;
 use crate::pausing_client::PausingClient;
 
-/// How long the HTTP client waits for the collector, unless `OTEL_EXPORTER_OTLP_TIMEOUT` is set.
+/// How long a client waits for the collector, unless `OTEL_EXPORTER_OTLP_TIMEOUT` is set.
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
+
+/// A gRPC connection with a pending export is closed if it stays silent for this long, and then
+/// does not acknowledge a ping within the timeout. Otherwise Linux keeps the connection to a
+/// vanished collector for about 15 minutes. Servers limit pings, so an idle connection gets none.
+const PING_AFTER: Duration = Duration::from_secs(8);
+/// The first keep-alive packet of TCP finds such a connection while it is idle.
+const TCP_KEEPALIVE: Duration = Duration::from_secs(30);
 
 /// The exporters could not be created.
 #[derive(Debug, thiserror::Error)]
@@ -75,8 +82,7 @@ pub(crate) enum Signal {
 
 /// How a signal reaches its collector.
 enum Transport {
-    /// With the options for an endpoint that uses TLS.
-    Grpc(Option<Box<ClientTlsConfig>>),
+    Grpc(Channel),
     Http(reqwest::blocking::Client),
 }
 
@@ -149,10 +155,18 @@ impl Signal {
             let client = client.https_only(endpoint.uses_tls());
             return Ok(Transport::Http(self.certificates(warnings)?.http_client(client)?));
         }
-        if !endpoint.uses_tls() {
-            return Ok(Transport::Grpc(None));
+        let mut grpc = Channel::from_shared(endpoint.url.clone())
+            .map_err(OtelError::new)?
+            .timeout(timeout)
+            .connect_timeout(timeout)
+            .tcp_keepalive(Some(TCP_KEEPALIVE))
+            .http2_keep_alive_interval(PING_AFTER)
+            .keep_alive_timeout(timeout);
+        if endpoint.uses_tls() {
+            let tls = self.certificates(warnings)?.grpc_tls();
+            grpc = grpc.tls_config(tls).map_err(OtelError::new)?;
         }
-        Ok(Transport::Grpc(Some(Box::new(self.certificates(warnings)?.grpc_tls()))))
+        Ok(Transport::Grpc(grpc.connect_lazy()))
     }
 
     fn protocol(self, warnings: &mut Vec<String>) -> Option<Protocol> {
@@ -255,10 +269,7 @@ macro_rules! build {
         let Some(endpoint) = $signal.endpoint($warnings) else { return Ok(None) };
         let (builder, url) = (<$exporter>::builder(), endpoint.url.as_str());
         let exporter = match $signal.transport(&endpoint, $warnings)? {
-            Transport::Grpc(None) => builder.with_tonic().with_endpoint(url).build(),
-            Transport::Grpc(Some(tls)) => {
-                builder.with_tonic().with_endpoint(url).with_tls_config(*tls).build()
-            }
+            Transport::Grpc(channel) => builder.with_tonic().with_channel(channel).build(),
             Transport::Http(client) => {
                 let client = PausingClient::new(client);
                 let builder = builder.with_http().with_endpoint(url).with_http_client(client);

@@ -14,6 +14,7 @@ mod metrics;
 mod pausing_client;
 mod resource;
 mod scope;
+mod signed_urls;
 mod spans;
 pub mod work;
 
@@ -66,7 +67,9 @@ pub struct Span {
 }
 
 impl Span {
-    fn into_data(self) -> SpanData {
+    fn into_data(mut self) -> SpanData {
+        signed_urls::redact_attributes(&mut self.attributes);
+        let error = self.error.map(|text| signed_urls::redact(&text).unwrap_or(text));
         let context = |trace: &str, span: &str| {
             let trace = TraceId::from_hex(trace).unwrap_or(TraceId::INVALID);
             let span = SpanId::from_hex(span).unwrap_or(SpanId::INVALID);
@@ -94,7 +97,7 @@ impl Span {
             dropped_attributes_count: 0,
             events: SpanEvents::default(),
             links,
-            status: self.error.map_or(Status::Unset, Status::error),
+            status: error.map_or(Status::Unset, Status::error),
             instrumentation_scope: scope::of_spans(),
         }
     }
