@@ -34,6 +34,8 @@ fn sums_and_differences_of_counters_are_recognised() {
         ("sum(a * on(pod) group_left b)", true, "+<a * on(pod) group_left b>"),
         ("a_total + 1", true, "+<a_total + 1>"),
         ("job:a:rate5m", false, "evaluated"),
+        ("sum(rate(a_total[5m] anchored))", false, "evaluated"),
+        ("rate(a_total[5m]) - fill(0) rate(b_total[5m])", false, "evaluated"),
         ("max(rate(a_total[5m]))", true, "evaluated"),
         ("sum(rate(a_total[5m] offset 1m))", false, "evaluated"),
         ("sum(rate(a_total[5m])) or vector(1)", false, "evaluated"),
@@ -95,6 +97,9 @@ fn rare_syntax_is_accepted() {
         r#"label_replace(a, "b", "$1", "c", `(\d+)`) / on(b) group_right(c, d) e"#,
         r#"topk by (a) (3, count_values("v", b{c="\\.\"é"}))"#,
         "function_of_tomorrow(a[5m * 2], time())",
+        "histogram_count(rate(a[5m]) </ 0.5) + histogram_count(rate(a[5m]) >/ 2)",
+        "a + fill(0) b - on(c) group_left fill_left(-1) fill_right(NaN) (d) * fill",
+        "increase(a[5m] anchored offset 1m) + rate(smoothed[5m] smoothed) + a smoothed",
     ] {
         assert_eq!(Query::parse(query).err(), None, "{query}");
     }

@@ -160,7 +160,7 @@ pub(super) fn url() -> Type<String> {
     service_url(receivers::url_without_api, "http://prometheus:9090")
 }
 
-pub(super) fn tenant() -> Type<String> {
+pub(crate) fn tenant() -> Type<String> {
     let parse = |text: &str| {
         if text.len() > TENANT_BYTES_MAX || !text.bytes().all(|byte| byte.is_ascii_graphic()) {
             return Err(format!(

@@ -12,7 +12,7 @@ const OPERATORS_MAX: usize = 200;
 const OPERATORS: [&[&str]; 6] = [
     &["or"],
     &["and", "unless"],
-    &["==", "!=", "<=", ">=", "<", ">"],
+    &["==", "!=", "<=", ">=", "<", ">", "</", ">/"],
     &["+", "-"],
     &["*", "/", "%", "atan2"],
     &["^"],
@@ -45,14 +45,14 @@ pub(super) enum Form {
         arguments: Vec<Expr>,
         grouping: Option<Grouping>,
     },
-    /// `is_plain` is false with `bool`, `group_left` and `group_right`.
+    /// `is_plain` is false with `bool`, `group_left`, `group_right` and `fill`.
     Binary {
         operator: &'static str,
         sides: Box<[Expr; 2]>,
         is_plain: bool,
     },
     Parentheses(Box<Expr>),
-    /// An expression with a sign, `offset` or `@`.
+    /// An expression with a sign, `offset`, `@`, `anchored` or `smoothed`.
     Modified(Box<Expr>),
 }
 
@@ -204,6 +204,7 @@ impl<'a> Parser<'a> {
         {
             self.count_operator()?;
             let is_plain = self.matching()?;
+            let is_plain = !self.fills()? && is_plain;
             let right = self.expr((level + 1).min(POWER_LEVEL))?;
             let (start, sides) = (left.span.start, Box::new([left, right]));
             left = self.since(start, Form::Binary { operator, sides, is_plain });
@@ -228,6 +229,19 @@ impl<'a> Parser<'a> {
         Ok(false)
     }
 
+    /// Reads modifiers such as `fill(0)`, and returns whether there are any. A metric can have the
+    /// name `fill` too.
+    fn fills(&mut self) -> Result<bool, ValidationError> {
+        let first = self.next;
+        while self.tokens.get(self.next + 1).is_some_and(|t| &self.query[t.span.clone()] == "(")
+            && self.take_any(&["fill", "fill_left", "fill_right"]).is_some()
+        {
+            self.count_operator()?;
+            self.atom()?;
+        }
+        Ok(self.next > first)
+    }
+
     fn operand(&mut self) -> Result<Expr, ValidationError> {
         let start = self.token().span.start;
         if self.take_any(&["-", "+"]).is_some() {
@@ -236,14 +250,13 @@ impl<'a> Parser<'a> {
         }
         let form = self.atom()?;
         let mut expr = self.since(start, form);
-        while let Some(suffix) = self.take_any(&["[", "offset", "@"]) {
+        while let Some(suffix) = self.take_any(&["[", "offset", "@", "anchored", "smoothed"]) {
             self.count_operator()?;
-            let form = if suffix == "[" {
-                self.range(expr)?
-            } else {
+            if matches!(suffix, "offset" | "@") {
                 self.time()?;
-                Form::Modified(Box::new(expr))
-            };
+            }
+            let form =
+                if suffix == "[" { self.range(expr)? } else { Form::Modified(Box::new(expr)) };
             expr = self.since(start, form);
         }
         Ok(expr)

@@ -4,9 +4,9 @@
 use std::ops::Range;
 
 /// Longer symbols come first, so that `<=` is not read as `<`.
-const SYMBOLS: [&str; 24] = [
-    "==", "!=", "=~", "!~", "<=", ">=", "<", ">", "=", "+", "-", "*", "/", "%", "^", "(", ")", "{",
-    "}", "[", "]", ",", ":", "@",
+const SYMBOLS: [&str; 26] = [
+    "==", "!=", "=~", "!~", "<=", ">=", "</", ">/", "<", ">", "=", "+", "-", "*", "/", "%", "^",
+    "(", ")", "{", "}", "[", "]", ",", ":", "@",
 ];
 /// The units of a duration in milliseconds, in the order in which they are written.
 const UNITS: [(&str, f64); 7] = [

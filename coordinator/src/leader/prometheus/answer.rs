@@ -179,7 +179,7 @@ fn refusal(status: StatusCode, body: &[u8], quote: &dyn Fn(&str) -> String) -> F
         Err(_) => (String::new(), quote(&String::from_utf8_lossy(body))),
     };
     let is_over_limit = error_type == "timeout"
-        || status == StatusCode::GATEWAY_TIMEOUT
+        || [StatusCode::GATEWAY_TIMEOUT, StatusCode::PAYLOAD_TOO_LARGE].contains(&status)
         || OVER_LIMIT.iter().any(|w| error.contains(w));
     let kind = if error_type == "bad_data" && error.contains("parse error")
         || UNREADABLE.iter().any(|words| error.contains(words))
