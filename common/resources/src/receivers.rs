@@ -7,6 +7,7 @@ use probity_proto::v1::*;
 use crate::credentials::{self, basic, secret};
 use crate::define::*;
 use crate::message_budget::budget;
+use crate::openslo::data_source::tenant;
 use crate::urls::{http_url, service_url};
 use crate::{message_budget, template, webhook_headers};
 
@@ -95,16 +96,15 @@ fields! {
         tls: Option<ReceiverTls> = tls_options(),
         /// An HTTP proxy for this source, instead of the one in coordinator.yaml.
         proxy: Option<HttpProxy> = proxy(),
+        /// The tenant in Mimir or Cortex. It is sent as X-Scope-OrgID.
+        tenant: String = tenant(),
     }
 }
 
 /// An Alertmanager whose alerts a scenario reads.
 pub(super) fn alertmanager_source() -> Type<AlertmanagerReceiver> {
-    object(|AlertmanagerSourceFields { urls, auth, tls, proxy, .. }, _| AlertmanagerReceiver {
-        urls,
-        auth,
-        tls,
-        proxy,
+    object(|AlertmanagerSourceFields { urls, auth, tls, proxy, tenant, .. }, _| {
+        AlertmanagerReceiver { urls, auth, tls, proxy, tenant }
     })
 }
 
@@ -119,6 +119,8 @@ fields! {
         tls: Option<ReceiverTls> = tls_options(),
         /// An HTTP proxy for this receiver, instead of the one in coordinator.yaml.
         proxy: Option<HttpProxy> = proxy(),
+        /// The tenant in Mimir or Cortex. It is sent as X-Scope-OrgID.
+        tenant: String = tenant(),
     }
 }
 
@@ -132,6 +134,7 @@ fn alertmanager(f: AlertmanagerFields, errors: &mut ValidationErrors) -> Receive
         auth: f.auth,
         tls: f.tls,
         proxy: f.proxy,
+        tenant: f.tenant,
     })
 }
 
@@ -181,7 +184,14 @@ fields! {
     }
 }
 
-fn opsgenie(f: OpsgenieFields, _: &mut ValidationErrors) -> Receiver {
+fn opsgenie(f: OpsgenieFields, errors: &mut ValidationErrors) -> Receiver {
+    let host = f.url.split('/').nth(2).unwrap_or_default();
+    if f.url.is_empty() || host.ends_with(".opsgenie.com") {
+        let (path, place) = f.here.at().locate("url");
+        let hint = "for Jira Service Management, set url to \
+                    https://api.atlassian.com/jsm/ops/integration";
+        errors.warn(&path, place, "Opsgenie's own API ends on 5 April 2027", hint);
+    }
     Receiver::Opsgenie(OpsgenieReceiver {
         api_key_secret_ref: f.api_key,
         url: f.url,

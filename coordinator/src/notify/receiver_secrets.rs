@@ -151,7 +151,11 @@ impl Reader<'_> {
             tls.identity = format!("{certificate}\n{key}").trim().to_owned();
         }
         self.egress.policy.check_url(&parsed)?;
-        let headers = reader.headers(address.headers, &host).await?;
+        let mut headers = reader.headers(address.headers, &host).await?;
+        if !address.tenant.is_empty() {
+            let tenant = address.tenant.parse().map_err(|_| "invalid tenant".to_owned())?;
+            headers.insert("x-scope-orgid", tenant);
+        }
         Ok(HttpEndpoint {
             url,
             credential,

@@ -10,7 +10,7 @@ use std::time::Duration;
 use lettre::Address;
 use lettre::transport::smtp::authentication::{Credentials, Mechanism};
 use lettre::transport::smtp::client::{AsyncSmtpConnection, AsyncTokioStream};
-use lettre::transport::smtp::commands::{Data, Mail, Rcpt, Starttls};
+use lettre::transport::smtp::commands::{Auth, Data, Mail, Rcpt, Starttls};
 use lettre::transport::smtp::extension::{ClientId, Extension};
 use lettre::transport::smtp::response::{Code, Response};
 use probity_proto::v1::EmailTls;
@@ -117,13 +117,14 @@ impl MailServer {
         secret: &str,
     ) -> Result<(), String> {
         let Some((username, proof)) = &self.login else { return Ok(()) };
-        let mechanisms: &[Mechanism] = match proof {
-            Proof::Password(_) => &[Mechanism::Plain, Mechanism::Login],
-            Proof::Token(_) => &[Mechanism::Xoauth2],
-        };
         let credentials = Credentials::new(username.clone(), secret.to_owned());
+        let done = match proof {
+            Proof::Password(_) => {
+                connection.auth(&[Mechanism::Plain, Mechanism::Login], &credentials).await
+            }
+            Proof::Token(_) => send_token(connection, credentials).await,
+        };
         // The error has no status, so it is never final: a person can repair any login.
-        let done = connection.auth(mechanisms, &credentials).await;
         done.map(drop).map_err(|error| format!("the login failed: {}", failure(error).text))
     }
 
@@ -198,6 +199,20 @@ impl MailServer {
         drop(plain);
         TcpStream::from_std(stream).map_err(unusable)
     }
+}
+
+/// Logs in with XOAUTH2. Gmail rejects a token with a challenge, and gives its reason only after an
+/// empty line, which the library does not send.
+async fn send_token(
+    connection: &mut AsyncSmtpConnection,
+    credentials: Credentials,
+) -> Result<Response, lettre::transport::smtp::Error> {
+    if !connection.server_info().supports_auth_mechanism(Mechanism::Xoauth2) {
+        // This fails with the library's error.
+        return connection.auth(&[Mechanism::Xoauth2], &credentials).await;
+    }
+    let response = connection.command(Auth::new(Mechanism::Xoauth2, credentials, None)?).await?;
+    if response.has_code(334) { connection.command("\r\n").await } else { Ok(response) }
 }
 
 /// Ends a connection in the background. The server has the message already, so its answer to QUIT
@@ -313,6 +328,23 @@ mod tests {
     async fn accepted_mail_does_not_depend_on_the_answer_to_quit() {
         let accepted = send_with(&[]).await.expect("accepted");
         assert_eq!((accepted.status, accepted.unfinished), (250, None));
+    }
+
+    #[tokio::test]
+    async fn rejected_token_has_the_reason_that_follows_the_challenge() {
+        let (client, mut server) = tokio::io::duplex(1_000);
+        let responses =
+            "220 hello\r\n250-hello\r\n250 AUTH XOAUTH2\r\n334 e30=\r\n535 5.7.8 No\r\n";
+        server.write_all(responses.as_bytes()).await.expect("written");
+        let stream = LimitedStream::new(client, ([127, 0, 0, 1], 25).into());
+        let hello = ClientId::Domain("example.com".to_owned());
+        let connection = AsyncSmtpConnection::connect_with_transport(Box::new(stream), &hello);
+        let credentials = Credentials::new("me".to_owned(), "token".to_owned());
+
+        let done = send_token(&mut connection.await.expect("a greeting"), credentials).await;
+
+        let text = failure(done.expect_err("rejected")).text;
+        assert_eq!(text, "the mail server returned 535 5.7.8 No");
     }
 
     #[tokio::test]

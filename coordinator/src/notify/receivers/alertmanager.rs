@@ -31,6 +31,7 @@ impl Kind for AlertmanagerReceiver {
             let url = Url::Open(format!("{}/api/v2/alerts", base.trim_end_matches('/')));
             Address::Http(HttpAddress {
                 key: Key::of(self.auth.as_ref()),
+                tenant: &self.tenant,
                 tls: self.tls.as_ref(),
                 ..HttpAddress::new(url, self.proxy.as_ref())
             })

@@ -109,6 +109,8 @@ pub(crate) struct HttpAddress<'a> {
     pub(crate) hmac_secret: &'a str,
     /// Further headers. Their values can name secrets.
     pub(crate) headers: &'a [probity_proto::v1::Header],
+    /// The value of X-Scope-OrgID. Empty: none.
+    pub(crate) tenant: &'a str,
     pub(crate) tls: Option<&'a ReceiverTls>,
     pub(crate) proxy: Option<&'a HttpProxy>,
     /// The chat behind a webhook.
@@ -123,6 +125,7 @@ impl<'a> HttpAddress<'a> {
             key: Key::None,
             hmac_secret: "",
             headers: &[],
+            tenant: "",
             tls: None,
             proxy,
             chat: None,

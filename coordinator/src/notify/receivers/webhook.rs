@@ -30,6 +30,7 @@ impl Kind for WebhookReceiver {
             key,
             hmac_secret: &self.hmac_secret_ref,
             headers: &self.headers,
+            tenant: "",
             tls,
             proxy,
             chat: chat(self),
