@@ -28,9 +28,14 @@ jobs:
     if: >-
       github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' ||
       github.ref_type == 'tag'
+    # One job for all steps could exceed GitHub's limit of six hours.
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [1/3, 2/3, 3/3]
     uses: ./.github/workflows/script.yml
     with:
-      script: tests/run system
+      script: PROBITY_PART=${{ matrix.part }} tests/run system
 
   release:
     if: github.ref_type == 'tag'

@@ -177,7 +177,7 @@ step_burn_alerts() {
     with "prometheus python3" tests/burn_alerts/ratios.py
 }
 step_imported_slos() { with "prometheus python3" tests/burn_alerts/imports.py; }
-step_dashboard() { with "prometheus python3" tests/dashboard/run; }
+step_dashboard() { with "prometheus python3 openssl" tests/dashboard/run; }
 step_live_burn_alerts() {
     with "prometheus python3" tests/burn_alerts/run --seeds 200
     with "prometheus python3" tests/burn_alerts/ratios.py 200
