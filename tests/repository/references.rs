@@ -28,13 +28,16 @@ const EXPORTERS: [(&str, &str, &[Definition]); 4] = [
     ),
     (
         "The leader",
-        "Only the leader exports these metrics, so a sum over all members counts each one once.",
+        "Only the leader exports these metrics, so a sum over all members counts each one once. \
+         Each check has three series for its verdict, and up to nine for each of its zones: 12 \
+         for an HTTPS target in one zone. The latest run is the latest that a prober has \
+         reported, and a zone without a current result has no series.",
         LEADER_METRICS,
     ),
     (
         "Each prober",
-        "Run counts and durations are per probe, not per target. The leader exports the verdict \
-         of each target.",
+        "Run counts and durations are per probe, not per target. The series of a probe end 90 s \
+         after its last run, once the prober no longer has it.",
         probity_prober::METRICS,
     ),
     (

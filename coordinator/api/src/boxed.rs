@@ -11,7 +11,6 @@ use probity_api::{self as wire, Compliance, History, List, Status};
 use probity_coordinator_node::{Node, ProposeError};
 use probity_core::account::AccountView;
 use probity_pages::{ProbeTable, Search};
-use probity_proto::v1::Verdict;
 
 use crate::health::Ranked;
 use crate::history::{HistoryOf, Period};
@@ -87,9 +86,9 @@ pub fn total(node: &Node, t: i64) -> Read<'_, AccountView> {
     Box::pin(crate::totals::total(node, t))
 }
 
-/// Reads the verdict of each check.
-pub fn verdicts(node: &Node) -> Read<'_, Vec<(String, String, String, Verdict)>> {
-    Box::pin(crate::totals::verdicts(node))
+/// Reads the verdict and the latest runs of each check.
+pub fn latest_runs(node: &Node) -> Read<'_, Vec<crate::CheckRuns>> {
+    Box::pin(crate::latest_runs::read(node))
 }
 
 /// Reads the overview of the probes that match a search.

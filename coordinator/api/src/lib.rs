@@ -30,6 +30,7 @@ mod item;
 mod items;
 mod kind;
 mod large_answers;
+mod latest_runs;
 mod listing;
 mod lists;
 mod maintenance;
@@ -65,8 +66,8 @@ pub mod zones;
 pub use alerts::receiver;
 pub use answer::{Answer, Host, HostWarnings, slot};
 pub use boxed::{
-    Read, answer, compliance, histories, incident, newest_runs, objects, probe_list, status,
-    survey, total, uptime, verdicts, wall, zone_table,
+    Read, answer, compliance, histories, incident, latest_runs, newest_runs, objects, probe_list,
+    status, survey, total, uptime, wall, zone_table,
 };
 pub use checks::tried_run;
 pub use convert::rfc3339;
@@ -80,6 +81,7 @@ pub use incident::Incident;
 pub use incremental::{StateReader, TimeSlice, fold, fold_kind, walk};
 pub use item::{Item, Listed};
 pub use large_answers::count_until_sent;
+pub use latest_runs::{CheckRuns, LatestRun};
 pub use overview::{Troubled, Wall};
 pub use page::PageSize;
 pub use probe_edits::probe_edits;

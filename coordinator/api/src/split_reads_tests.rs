@@ -18,8 +18,9 @@ use probity_rpc::access::Caller;
 
 use crate::fixed_state::{follower, with_live};
 use crate::incremental::{IncrementalRead, StateReader, TimeSlice};
+use crate::latest_runs;
 use crate::page::PageSize;
-use crate::totals::{Total, total, verdicts};
+use crate::totals::{Total, total};
 use crate::{FixedState, Scope};
 
 fn everybody() -> Scope {
@@ -87,7 +88,7 @@ fn what_is_put_together_is_the_whole() {
                 && bare["status"]["proberCount"] == 5
         );
     }
-    let verdicts = FixedState::done(verdicts(&still));
+    let verdicts = FixedState::done(latest_runs::read(&still));
     assert_eq!(verdicts.len(), 150);
 }
 
@@ -369,7 +370,7 @@ fn longest_looks() {
         checks.read(&format!("/api/v1/{path}"), &everybody()).expect("an answer");
     }
     FixedState::done(total(&checks, checks.state.now()));
-    FixedState::done(verdicts(&checks));
+    FixedState::done(latest_runs::read(&checks));
     patrol(&checks);
     let lists = FixedState::of(some_of_each(10_000));
     for kind in ["receivers", "alerts", "episodes", "gamedays", "faults", "tokens", "revocations"] {

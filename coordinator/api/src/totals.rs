@@ -12,7 +12,7 @@ use probity_proto::v1::*;
 use crate::as_of::as_of;
 use crate::checks;
 use crate::health::{self, doubted_checks};
-use crate::incremental::{IncrementalRead, StateReader, TimeSlice, fold, run, walk};
+use crate::incremental::{IncrementalRead, StateReader, TimeSlice, run, walk};
 use crate::problems::TOLD;
 use crate::scope::Scope;
 use crate::status::{self, Overview, Part, Seen};
@@ -299,20 +299,4 @@ fn names_after<'a>(state: &'a State, after: &str) -> impl Iterator<Item = &'a St
         assigned.next_if(|name| *name == next);
         Some(next)
     })
-}
-
-/// The verdicts of all checks, by namespace, probe and target.
-pub(crate) async fn verdicts(
-    node: &impl StateReader,
-) -> Result<Vec<(String, String, String, Verdict)>, ProposeError> {
-    fold(
-        node,
-        |state| &state.checks,
-        Vec::new(),
-        |all, _, _, c: &CheckRecord| {
-            let (namespace, probe) = (c.namespace.clone(), c.probe.clone());
-            all.push((namespace, probe, c.target_key.clone(), c.verdict()));
-        },
-    )
-    .await
 }

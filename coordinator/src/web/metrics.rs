@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
 
 use probity_api::{Slo, SloUnit};
-use probity_coordinator_api as api;
+use probity_coordinator_api::{self as api, CheckRuns};
 use probity_coordinator_node::query_times::QueryTimes;
+use probity_coordinator_node::tasks::run_blocking;
 use probity_coordinator_node::{Live, Node, ProposeError};
 use probity_core::account::AccountView;
 use probity_core::alerting::outbox::overdue;
@@ -78,6 +79,15 @@ probity_server::metrics! {
         "Notifications that are overdue, and firing alerts that the receiver has rejected.";
     VERDICT: Gauge "probity_check_verdict" [namespace, probe, target, verdict]
         "1 for a check's current verdict.";
+    DURATION: Gauge "probity_check_duration_seconds" [namespace, probe, target, zone]
+        "Duration of the latest run.";
+    PHASE: Gauge "probity_check_phase_duration_seconds" [namespace, probe, target, zone, phase]
+        "Time that the latest run spent in a phase, such as `connect` or `tls`.";
+    STATUS: Gauge "probity_check_http_status_code" [namespace, probe, target, zone]
+        "Status of the last HTTP response in the latest run; 0 without a response.";
+    EXPIRY: Gauge "probity_check_certificate_expiry_timestamp_seconds"
+        [namespace, probe, target, zone]
+        "When the first certificate expires that the latest run saw.";
     DISCOVERED: Gauge "probity_discovery_targets" [namespace, probe]
         "Number of discovered targets that the probe checks.";
     DISCOVERY_FAILING: Gauge "probity_discovery_failing" [namespace, probe]
@@ -124,7 +134,13 @@ pub(crate) async fn scrape(node: &Node, connections: &Connections) -> Result<Str
         game_days(node, &mut out).await?;
         slos(node, &mut out).await?;
         runs(&api::total(node, now_us).await?, &mut out);
-        verdicts(node, &mut out).await?;
+        let all = api::latest_runs(node).await?;
+        // With 10,000 checks this takes long enough to delay other requests.
+        let write = move || {
+            checks(&all, &mut out);
+            out
+        };
+        out = run_blocking(write).await.map_err(|_| ProposeError::Stopping)?;
     }
     Ok(out.into_text())
 }
@@ -144,17 +160,28 @@ fn member(status: &Status, looks: &QueryTimes, connections: &Connections, out: &
     out.set(&FAILED_HANDSHAKES, connections.failed.load(Relaxed));
 }
 
-async fn verdicts(node: &Node, out: &mut Scrape) -> Result<(), ProposeError> {
-    let checks = api::verdicts(node).await?;
-    let series = checks.iter().flat_map(|(namespace, probe, target, is)| {
+fn checks(all: &[CheckRuns], out: &mut Scrape) {
+    let verdicts = all.iter().flat_map(|check| {
+        let CheckRuns { namespace, probe, target, .. } = check;
         [("up", Verdict::Up), ("down", Verdict::Down), ("unknown", Verdict::Unknown)].map(
             |(word, verdict)| {
-                ([namespace.as_str(), probe, target, word], f64::from(*is == verdict))
+                ([namespace.as_str(), probe, target, word], f64::from(check.verdict == verdict))
             },
         )
     });
-    out.add(&VERDICT, series);
-    Ok(())
+    out.add(&VERDICT, verdicts);
+    let runs = all.iter().flat_map(|check| {
+        let CheckRuns { namespace, probe, target, runs, .. } = check;
+        runs.iter().map(move |run| ([namespace.as_str(), probe, target, &run.zone], run))
+    });
+    out.add(&DURATION, runs.clone().map(|(of, run)| (of, run.duration_us as f64 / 1e6)));
+    let phases = runs.clone().flat_map(|([namespace, probe, target, zone], run)| {
+        let all = run.phases_us.iter();
+        all.map(move |(name, us)| ([namespace, probe, target, zone, name], *us as f64 / 1e6))
+    });
+    out.add(&PHASE, phases);
+    out.add(&STATUS, runs.clone().filter_map(|(of, run)| Some((of, f64::from(run.http_status?)))));
+    out.add(&EXPIRY, runs.filter_map(|(of, run)| Some((of, run.certificate_expires_s? as f64))));
 }
 
 fn runs(total: &AccountView, out: &mut Scrape) {

@@ -130,6 +130,7 @@ impl OpenRow {
         if run.started_at_us == 0 && run.message.is_empty() {
             return;
         }
+        row.http_status = run.response_status.into();
         if !good {
             row.details.push(detail(n, run));
             if row.details.len() > DETAILS_MAX {
@@ -273,6 +274,9 @@ pub(crate) fn merge(row: &mut ReportRow, next: &ReportRow) {
         row.look.clone_from(&next.look);
     }
     row.clock_error_us = row.clock_error_us.max(next.clock_error_us);
+    if !next.details.is_empty() {
+        row.http_status = next.http_status;
+    }
     let is_good = |detail: &RunDetail| detail.reason() == Reason::Good;
     for detail in &next.details {
         row.details.retain(|older| is_good(older) != is_good(detail));
@@ -298,6 +302,7 @@ pub(crate) fn without_content(row: &ReportRow) -> ReportRow {
         outcomes: vec![OutcomeRun { count, reason: Reason::SpoolDropped as i32, slower_than: 0 }],
         latency: None,
         details: Vec::new(),
+        http_status: 0,
         retried: 0,
         look: None,
         extra_run: None,

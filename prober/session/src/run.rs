@@ -73,6 +73,8 @@ pub struct RunDone {
     pub path: String,
     /// The HTTP status that made the run bad, or 0.
     pub http_status: u16,
+    /// The status of the last HTTP response, also of a good run, or 0.
+    pub response_status: u16,
     /// The start of the body that came with an error status, as one line.
     pub body_excerpt: String,
     /// Further lines of a command or a journey.

@@ -228,6 +228,9 @@ impl Runs {
         if let Some(metrics) = self.shared.context.otel.metrics() {
             metrics.set_assignments(session.assignment_ids().collect());
         }
+        self.shared
+            .health
+            .set_assignments(session.assignment_ids().collect(), std::time::Instant::now());
     }
 
     /// Whether any run is active or has an outcome to collect.
@@ -315,7 +318,7 @@ impl Start {
         if self.slot.is_planned()
             && let Ok(prepared) = self.report.shared.prepare(&self.slot)
         {
-            self.report.shared.health.count(&prepared.spec.check, reason, 0);
+            self.report.shared.health.count(self.slot.assignment, &prepared.spec.check, reason, 0);
             self.report.shared.export_missed(&prepared.spec, reason);
         }
         self.report.send(RunDone { reason, message, ..RunDone::default() });
@@ -353,7 +356,12 @@ impl Scheduled for Start {
             };
             let run = run(shared, &prepared, &self.slot, times).await;
             if self.slot.is_planned() {
-                shared.health.count(&prepared.spec.check, run.reason, run.duration_us);
+                shared.health.count(
+                    self.slot.assignment,
+                    &prepared.spec.check,
+                    run.reason,
+                    run.duration_us,
+                );
                 shared.health.started(run.lag_us, run.failed_attempts.len());
             }
             self.report.send(run);
@@ -421,6 +429,7 @@ pub(crate) fn outcome_of(result: RunResult, started_at_us: i64, lag_us: u64) -> 
     let path = result.facts.iter().find(|(name, _)| *name == "icmp.path");
     RunDone {
         pause_us: result.trail.pause_us(),
+        response_status: run_metrics::http_status(&result).unwrap_or(0),
         journey: result.journey,
         output: excerpt::of_lines(&result.output, probity_proto::runner::OUTPUT_BYTES_MAX),
         is_warning: [Oddity::CommandWarning, Oddity::DomainEndsSoon]

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use probity_otel::SpanReport;
 use probity_proto::check::CheckName;
@@ -72,6 +72,9 @@ const LAG_BUCKETS_US: [u64; 12] =
     [50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000, 50_000, 100_000, 500_000, 1_000_000];
 /// Maximum number of probes with their own series. Later probes share the series `probe="other"`.
 const PROBES_MAX: usize = 5_000;
+/// The series of a probe that has left the prober end this long after its last run, so that a
+/// scrape still gets that run.
+const LINGER: Duration = Duration::from_secs(90);
 
 /// The current metrics. The driver and the runs update them.
 #[derive(Debug, Clone, Default)]
@@ -82,6 +85,8 @@ struct Shown {
     prober: String,
     /// Finished runs by "namespace/probe". The boxes keep the unused room of the tree small.
     runs: BTreeMap<Box<str>, Box<Runs>>,
+    /// The ids of the current assignments, in ascending order.
+    assigned: Arc<[u64]>,
     spool: (u64, u64, u64),
     assignments: usize,
     connected: bool,
@@ -115,11 +120,22 @@ struct Runs {
     /// upper bound.
     buckets: [u64; BUCKETS_US.len() + 1],
     sum_us: u64,
+    /// The assignment of the latest run, and when that run ended.
+    latest: Option<(u64, Instant)>,
 }
 
 /// Namespace and name of a probe.
 fn names(probe: &str) -> (&str, &str) {
     probe.split_once('/').unwrap_or(("", probe))
+}
+
+impl Shown {
+    fn drop_ended(&mut self, now: Instant) {
+        let is_current = |(id, ran_at): (u64, Instant)| {
+            now < ran_at + LINGER || self.assigned.binary_search(&id).is_ok()
+        };
+        self.runs.retain(|_, runs| runs.latest.is_some_and(is_current));
+    }
 }
 
 impl Health {
@@ -157,8 +173,16 @@ impl Health {
         }
     }
 
+    /// Says which assignments the prober has, in ascending order. The series of all others end.
+    pub(crate) fn set_assignments(&self, ids: Arc<[u64]>, now: Instant) {
+        if let Ok(mut shown) = self.0.lock() {
+            shown.assigned = ids;
+            shown.drop_ended(now);
+        }
+    }
+
     /// Counts a finished run.
-    pub(crate) fn count(&self, check: &str, reason: Reason, duration_us: u64) {
+    pub(crate) fn count(&self, assignment: u64, check: &str, reason: Reason, duration_us: u64) {
         let probe = CheckName::parse(check)
             .map_or(check, |name| &check[..name.namespace.len() + 1 + name.probe.len()]);
         let Ok(mut shown) = self.0.lock() else { return };
@@ -171,6 +195,7 @@ impl Health {
             shown.runs.insert(probe.into(), Box::default());
         }
         let Some(runs) = shown.runs.get_mut(probe) else { return };
+        runs.latest = Some((assignment, Instant::now()));
         match runs.reasons.binary_search_by_key(&reason, |(known, _)| *known) {
             Ok(place) => runs.reasons[place].1 += 1,
             Err(place) => {
@@ -203,7 +228,11 @@ impl Health {
     pub(crate) fn text(&self, body_bytes: u64, spans: &SpanReport) -> String {
         // Copy the metrics, so that the thread that keeps the schedule does not wait for the lock
         // while the text is written.
-        let Ok(shown) = self.0.lock().map(|shown| shown.clone()) else { return String::new() };
+        let copy = self.0.lock().map(|mut shown| {
+            shown.drop_ended(Instant::now());
+            shown.clone()
+        });
+        let Ok(shown) = copy else { return String::new() };
         let (mut out, prober) = (Scrape::default(), shown.prober.as_str());
         let mut counts = Vec::new();
         for (probe, runs) in &shown.runs {
@@ -288,12 +317,28 @@ mod tests {
     use super::*;
 
     #[test]
+    fn series_of_a_removed_probe_end_some_time_after_its_last_run() {
+        let health = Health::default();
+        health.count(1, "shop/gone/a", Reason::Good, 1_000);
+        health.count(2, "shop/stays", Reason::Good, 1_000);
+        let shown = || {
+            let text = health.text(0, &SpanReport::default());
+            ["gone", "stays"].map(|name| text.contains(&format!("probe=\"{name}\"")))
+        };
+
+        health.set_assignments([2].into(), Instant::now());
+        assert_eq!(shown(), [true, true]);
+        health.set_assignments([2].into(), Instant::now() + LINGER);
+        assert_eq!(shown(), [false, true]);
+    }
+
+    #[test]
     fn metrics_count_runs_lags_and_durations() {
         let health = Health::default();
         health.set("p", (0, 0, 0), 1, true);
-        health.count("shop/checkout/berlin", Reason::Good, 1_000);
-        health.count("shop/checkout/paris", Reason::ConnectRefused, 20_000);
-        health.count("shop/checkout/paris", Reason::ProberOff, 0);
+        health.count(1, "shop/checkout/berlin", Reason::Good, 1_000);
+        health.count(1, "shop/checkout/paris", Reason::ConnectRefused, 20_000);
+        health.count(1, "shop/checkout/paris", Reason::ProberOff, 0);
         for lag_us in [0, 200, 201, 9_000_000] {
             health.started(lag_us, 1);
         }

@@ -27,9 +27,13 @@ pub(crate) fn describe<'r>(spec: &CheckSpec, info: &RunInfo<'r>, result: &RunRes
     }
 }
 
+/// The status of the run's last HTTP response.
+pub(crate) fn http_status(result: &RunResult) -> Option<u16> {
+    let (_, code) = result.facts.iter().find(|(name, _)| *name == "http.response.status_code")?;
+    code.parse().ok()
+}
+
 fn measure(result: &RunResult, is_http: bool) -> Measured {
-    let fact = |wanted| result.facts.iter().find(|(name, _)| *name == wanted).map(|(_, v)| v);
-    let status = fact("http.response.status_code").and_then(|code| code.parse().ok());
     // A redirect repeats phases.
     let mut phases_us: Vec<(&str, u64)> = Vec::with_capacity(result.phases.len());
     for phase in &result.phases {
@@ -41,7 +45,7 @@ fn measure(result: &RunResult, is_http: bool) -> Measured {
     Measured {
         duration_us: result.duration.as_micros() as u64,
         phases_us,
-        http_status: status.or(is_http.then_some(0)),
+        http_status: http_status(result).or(is_http.then_some(0)),
         certificate_expires_s: result.certificate_expires_s,
         readings: result.readings.clone(),
         steps_us: steps_us(result),

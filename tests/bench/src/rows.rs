@@ -401,6 +401,7 @@ fn row(
         ..RunDetail::default()
     };
     ReportRow {
+        http_status: 200,
         look: None,
         extra_run: None,
         game_day_runs: Vec::new(),

@@ -17,10 +17,14 @@ const ROWS: [(&str, &[&str]); 6] = [
 ];
 
 /// The titles of the metrics whose names do not make a clear one.
-const TITLES: [(&str, &str); 35] = [
+const TITLES: [(&str, &str); 39] = [
     ("alert_firing", "Firing alerts"),
     ("backup_failing", "Failing backups"),
     ("build_info", "Versions"),
+    ("check_certificate_expiry_timestamp_seconds", "Expiry of certificates"),
+    ("check_duration_seconds", "Duration of the latest run"),
+    ("check_http_status_code", "HTTP status of the latest run"),
+    ("check_phase_duration_seconds", "Phases of the latest run"),
     ("check_verdict", "Verdicts of checks"),
     ("connections_closed_idle_total", "Idle connections closed"),
     ("discovery_failing", "Failing discoveries"),

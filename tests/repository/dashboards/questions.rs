@@ -122,6 +122,44 @@ fn outages() -> Vec<Vec<Panel>> {
     vec![now, causes]
 }
 
+/// The usual panels of blackbox_exporter. They need only a scrape of the coordinators.
+fn targets() -> Vec<Vec<Panel>> {
+    let latest = |combine: &str, by: &str, name: &str| {
+        format!("{combine} by (namespace, probe, {by}) (probity_check_{name}{{{PROBES}}})")
+    };
+    let expiry = latest("min", "target", "certificate_expiry_timestamp_seconds");
+    let phases = latest("avg", "phase", "phase_duration_seconds");
+    let slowest =
+        format!("topk(5, max by (namespace, probe) (probity_check_duration_seconds{{{PROBES}}}))");
+    vec![vec![
+        panel(
+            "Which certificate expires next?",
+            "The time until the first certificate in the chain of each target expires.",
+            View::Ranking("Time left", Worst::Lowest),
+            &format!("{expiry} - time()"),
+        )
+        .unit("dtdurations"),
+        panel(
+            "Which status do targets return?",
+            "The number of targets and zones with each HTTP status. 0 means no response.",
+            View::Chart,
+            &format!(
+                r#"count_values("status", {})"#,
+                latest("max", "target, zone", "http_status_code")
+            ),
+        )
+        .legend("{{status}}"),
+        panel(
+            "Where does the time go?",
+            "The phases of the latest runs, for the five slowest probes at each time.",
+            View::Chart,
+            &format!("{phases} and on (namespace, probe) {slowest}"),
+        )
+        .unit("s")
+        .legend(&format!("{OF_PROBE}: {{{{phase}}}}")),
+    ]]
+}
+
 fn spending() -> Vec<Vec<Panel>> {
     let left = "The share of the error budget that is left. Below 0, the budget is overspent.";
     let rate = "The highest rate that both windows of a rule show. At 1, the budget just lasts.";
@@ -213,6 +251,7 @@ pub(super) fn rows() -> Vec<Row> {
     let rows = [
         ("At a glance", summary()),
         ("What is down?", outages()),
+        ("How do targets respond?", targets()),
         ("Which budget burns?", spending()),
         ("Is Probity well?", own_health()),
     ];
