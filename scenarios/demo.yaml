@@ -106,7 +106,7 @@ spec:
   abortIf:
     - {page: unexpected}
     - {slo: shop-availability, budgetSpent: 10%}
-    - {probe: shop-tcp, verdict: down}
+    - {probe: shop-tcp, downFor: 5s}
   expect:
     - {probe: shop-http, verdict: down, within: 5s, recoversWithin: 5s}
     - {alert: shop-availability/page-1m, firesWithin: 15s, resolvesWithin: 10s}
@@ -134,6 +134,7 @@ spec:
   abortIf:
     - {page: unexpected}
     - {slo: shop-availability, budgetSpent: 10%}
+    - {probe: shop-http, downFor: 5s}
   expect:
     - {probe: shop-http, verdict: up}
     - {alert: shop-availability/page-1m, fires: never}

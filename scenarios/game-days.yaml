@@ -17,6 +17,7 @@ spec:
   abortIf:
     - {page: unexpected}
     - {slo: web-availability, budgetSpent: 5%}
+    - {probe: web, downFor: 10s}
   expect:
     - {probe: web, verdict: up, maxErrors: 1%}
     - {alert: web-latency/page-1h, firesWithin: 11m}

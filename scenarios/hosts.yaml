@@ -151,7 +151,7 @@ spec:
       with: {percent: $(params.load)}
       for: $(params.length)
       undo: automatic
-  abortIf: [{page: unexpected}]
+  abortIf: [{page: unexpected}, {probe: shop, downFor: 10s}]
   expect:
     - {probe: shop, verdict: up, maxErrors: 1%}
 ---

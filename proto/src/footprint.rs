@@ -42,7 +42,12 @@ pub fn failing<'a>(
         Expect::Alert(e) if !e.never && external(sources, &e.alert).is_none() => {
             Some(Failing::AlertOf(e.alert.split_once('/')?.0))
         }
-        Expect::Verdict(_) | Expect::Alert(_) | Expect::Budget(_) | Expect::Move(_) => None,
+        Expect::Verdict(_)
+        | Expect::Alert(_)
+        | Expect::Budget(_)
+        | Expect::Move(_)
+        | Expect::Ready(_)
+        | Expect::Promql(_) => None,
     })
 }
 
@@ -66,7 +71,11 @@ pub fn written_name(step: &str) -> &str {
 pub fn explored(expect: &[Expectation]) -> impl Iterator<Item = &VerdictExpectation> + Clone {
     expect.iter().filter_map(|expectation| match expectation.expect.as_ref()? {
         Expect::Verdict(e) => e.explores.then_some(e),
-        Expect::Alert(_) | Expect::Budget(_) | Expect::Move(_) => None,
+        Expect::Alert(_)
+        | Expect::Budget(_)
+        | Expect::Move(_)
+        | Expect::Ready(_)
+        | Expect::Promql(_) => None,
     })
 }
 
@@ -77,7 +86,11 @@ pub fn spending<'a>(
 ) -> impl Iterator<Item = &'a String> {
     let expected = expect.iter().filter_map(|expectation| match expectation.expect.as_ref()? {
         Expect::Budget(e) => Some(&e.slo),
-        Expect::Verdict(_) | Expect::Alert(_) | Expect::Move(_) => None,
+        Expect::Verdict(_)
+        | Expect::Alert(_)
+        | Expect::Move(_)
+        | Expect::Ready(_)
+        | Expect::Promql(_) => None,
     });
     expected.chain(abort_if.iter().filter(|c| c.budget_spent_ppm.is_some()).map(|c| &c.slo))
 }
@@ -99,7 +112,11 @@ pub fn alerts_in<'a>(
 ) -> BTreeSet<&'a str> {
     let expected = expect.iter().filter_map(|expectation| match expectation.expect.as_ref()? {
         Expect::Alert(e) => Some(&e.alert),
-        Expect::Verdict(_) | Expect::Budget(_) | Expect::Move(_) => None,
+        Expect::Verdict(_)
+        | Expect::Budget(_)
+        | Expect::Move(_)
+        | Expect::Ready(_)
+        | Expect::Promql(_) => None,
     });
     let all = expected.chain(conditions.into_iter().flatten().map(|condition| &condition.alert));
     all.filter_map(|alert| alert.strip_prefix(source)?.strip_prefix('/')).collect()

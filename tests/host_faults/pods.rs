@@ -74,12 +74,28 @@ fn fault_follows_a_pod_to_its_successor_and_not_to_a_sibling() {
 }
 
 #[test]
+fn network_fault_without_a_peer_disturbs_all_peers_of_its_pod() {
+    with_containerd(|containerd, inject| {
+        let checkout = containerd.run_pod("checkout-1", "checkout");
+        let cart = containerd.run_pod("cart-1", "cart");
+        assert!(wait_until(|| answers(&checkout)), "the pod does not answer");
+        for kind in ["network.loss --percent 100", "network.latency --delay 5s", "network.reject"] {
+            let fault = inject(&format!("{kind} --pod app=checkout"));
+            assert!(!answers(&checkout), "{kind}: the pod is not disturbed");
+            assert!(answers(&cart), "{kind}: its neighbour is disturbed");
+            undo(fault, "seen: ");
+            assert!(answers(&checkout), "{kind}: the fault has not ended");
+        }
+    });
+}
+
+#[test]
 fn processes_and_loads_belong_to_one_pod() {
     with_containerd(|containerd, inject| {
         let checkout = containerd.run_pod("checkout-1", "checkout");
         let cart = containerd.run_pod("cart-1", "cart");
         let by_id = format!("--container {} --process busybox --max 9", &checkout.container[..13]);
-        for place in ["--pod app=checkout --process :80", &by_id] {
+        for place in ["--pod app=checkout --process :80", "--pod app=checkout", &by_id] {
             let fault = inject(&format!("process.pause {place}"));
             assert!(!answers(&checkout), "{place}: the pod is not paused");
             assert!(answers(&cart), "{place}: its neighbour is paused");

@@ -67,10 +67,23 @@ fn of_expectation(spec: &ScenarioSpec, expected: &Expectation, explores: bool) -
         Expect::Verdict(e) if !e.survives.is_empty() => {
             flaw("survives needs verdict: any", "or write {step: NAME, verdict: up}")
         }
-        Expect::Verdict(_) | Expect::Alert(_) | Expect::Move(_) if explores => flaw(
-            "cannot be evaluated together with verdict: any, which ends faults early",
-            "use survives, abortIf, or another scenario",
-        ),
-        Expect::Verdict(_) | Expect::Alert(_) | Expect::Budget(_) | Expect::Move(_) => None,
+        Expect::Verdict(_)
+        | Expect::Alert(_)
+        | Expect::Move(_)
+        | Expect::Ready(_)
+        | Expect::Promql(_)
+            if explores =>
+        {
+            flaw(
+                "cannot be evaluated together with verdict: any, which ends faults early",
+                "use survives, abortIf, or another scenario",
+            )
+        }
+        Expect::Verdict(_)
+        | Expect::Alert(_)
+        | Expect::Budget(_)
+        | Expect::Move(_)
+        | Expect::Ready(_)
+        | Expect::Promql(_) => None,
     }
 }

@@ -1,16 +1,18 @@
 //! Target groups as the peers of a fault: `to: $(targets.replicas):5432`.
 //!
-//! The plan replaces a group with the addresses of its hosts or pods. A bare name stays a name in
-//! the DNS, as in the scenarios of earlier releases.
+//! The plan replaces a group with the addresses of its hosts or pods, and with those of the pods'
+//! Services. A bare name stays a name in the DNS, as in the scenarios of earlier releases.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use probity_proto::v1::*;
-use probity_proto::zone;
+use probity_proto::{lower, zone};
 
-use crate::host::PodSelector;
-use crate::shortfall;
+use crate::chance::{self, NoValue, Seeds};
+use crate::host::{Peer, PodSelector};
+use crate::services::Service;
 use crate::targets::{self, Candidate, FleetHost};
+use crate::{shortfall, steps};
 
 /// Why a group cannot be a peer.
 #[derive(Debug, thiserror::Error)]
@@ -23,6 +25,10 @@ pub(crate) enum PeerProblem {
     Empty(String),
     #[error("{0} has announced no address: upgrade its prober and injector, or write the address")]
     NoAddress(String),
+    #[error(transparent)]
+    NoValue(#[from] NoValue),
+    #[error("{0}")]
+    Parameter(String),
 }
 
 /// Splits one peer into the name of a group and the rest, such as `:5432`.
@@ -38,28 +44,34 @@ fn find<'a>(spec: &'a ScenarioSpec, name: &str) -> Result<&'a TargetGroup, PeerP
     }
 }
 
-/// Replaces each group in `to` with the addresses that `addresses_of` gives it.
-fn replace<'a>(
+/// The groups of pods that the steps of a scenario name as peers.
+pub fn pod_peers(spec: &ScenarioSpec) -> Vec<PodSelector> {
+    let all = spec.steps.iter().flat_map(steps::members).flat_map(steps::levels);
+    let all = Vec::from_iter(all.filter_map(|mut step| step.with.remove("to")));
+    let peers = all.iter().flat_map(|to| to.split(',')).filter_map(split);
+    let names = BTreeSet::from_iter(peers.map(|(name, _)| name));
+    let groups = spec.targets.iter().filter(|group| names.contains(group.name.as_str()));
+    groups.filter_map(|group| group.pods.as_ref().map(PodSelector::of_group)).collect()
+}
+
+/// Replaces each group in `to` with the peers that `expand` gives it and the text of its port.
+fn replace(
     spec: &ScenarioSpec,
     to: &str,
-    addresses_of: impl Fn(&TargetGroup) -> Result<BTreeSet<&'a str>, PeerProblem>,
+    mut expand: impl FnMut(&TargetGroup, &str) -> Result<Vec<String>, PeerProblem>,
 ) -> Result<String, PeerProblem> {
     let mut peers = Vec::new();
     for peer in to.split(',') {
-        let Some((name, port)) = split(peer) else {
-            peers.push(peer.to_owned());
-            continue;
-        };
-        for address in addresses_of(find(spec, name)?)? {
-            let is_v6 = address.contains(':');
-            peers.push(if is_v6 {
-                format!("[{address}]{port}")
-            } else {
-                format!("{address}{port}")
-            });
+        match split(peer) {
+            Some((name, port)) => peers.extend(expand(find(spec, name)?, port)?),
+            None => peers.push(peer.to_owned()),
         }
     }
     Ok(peers.join(","))
+}
+
+fn with_port(address: &str, port: &str) -> String {
+    if address.contains(':') { format!("[{address}]{port}") } else { format!("{address}{port}") }
 }
 
 /// A step with an example in place of each group, for the checks that need no fleet.
@@ -69,35 +81,85 @@ pub(crate) fn with_examples(
 ) -> Result<ScenarioStep, PeerProblem> {
     let mut step = step.clone();
     if let Some(to) = step.with.get_mut("to") {
-        *to = replace(spec, to, |_| Ok(["2001:db8::1"].into()))?;
+        *to = replace(spec, to, |_, port| Ok(vec![with_port("2001:db8::1", port)]))?;
     }
     Ok(step)
 }
 
-/// The value of `to` for the fault on `target`. Its own addresses are left out, also those that
-/// other hosts have too, such as that of Docker's bridge.
+/// The peers of one fault.
+pub(crate) struct Peers {
+    /// The value of its parameter `to`.
+    pub(crate) to: String,
+    /// The Services that lead to a peer and are not in `to`, as `NAMESPACE/NAME`.
+    pub(crate) bypassing: Vec<String>,
+}
+
+/// The peers of the fault on `target`. Its own addresses are left out, also those that other hosts
+/// have too, such as that of Docker's bridge.
 pub(crate) fn resolve(
     spec: &ScenarioSpec,
     to: &str,
+    values: &BTreeMap<String, String>,
     target: &Candidate,
     fleet: &[FleetHost],
-    seed: u64,
-) -> Result<String, PeerProblem> {
-    replace(spec, to, |group| {
-        let mut found = BTreeSet::new();
-        for member in targets::choose_peers(group, target, fleet, seed) {
-            if !member.is_chosen {
-                continue;
-            }
-            let addresses = addresses_of(&member, fleet);
-            if addresses.is_empty() {
-                return Err(PeerProblem::NoAddress(member.name()));
-            }
-            found.extend(addresses);
+    services: &[Service],
+    seeds: Seeds,
+) -> Result<Peers, PeerProblem> {
+    let fill = |text: &str| lower::with_parameters(text, values).map_err(PeerProblem::Parameter);
+    let own = addresses_of(target, fleet);
+    // Each Service that leads to a peer, with the ports of the peers.
+    let mut leading: Vec<(&Service, Option<u16>)> = Vec::new();
+    let mut all_members = BTreeSet::new();
+    let to = replace(spec, to, |group, port| {
+        let group = &chance::narrow(spec, group, fleet, seeds)?;
+        let others = &members_of(group, target, fleet, seeds)? - &own;
+        if others.is_empty() {
+            return Err(PeerProblem::Empty(group.name.clone()));
         }
-        let others = &found - &addresses_of(target, fleet);
-        if others.is_empty() { Err(PeerProblem::Empty(group.name.clone())) } else { Ok(others) }
-    })
+        let number = fill(port)?.strip_prefix(':').and_then(|number| number.parse().ok());
+        let leads = |service: &&Service| {
+            group.pods.is_some()
+                && service.endpoints.iter().any(|address| others.contains(address.as_str()))
+                && !service.peers(number).is_empty()
+        };
+        leading.extend(services.iter().filter(leads).map(|service| (service, number)));
+        all_members.extend(others.iter().copied());
+        Ok(others.iter().map(|address| with_port(address, port)).collect())
+    })?;
+    let mut peers = Peers { to: fill(&to)?, bypassing: Vec::new() };
+    let written = peers.to.clone();
+    let is_cut = |address: &String| all_members.contains(&**address) || own.contains(&**address);
+    let mut added = BTreeSet::new();
+    for (service, port) in leading {
+        if service.endpoints.iter().all(is_cut) {
+            added.extend(service.peers(port).iter().map(Peer::to_string));
+        } else if !service.is_named_in(&written) {
+            peers.bypassing.push(format!("{}/{}", service.namespace, service.name));
+        }
+    }
+    peers.to.extend(added.iter().map(|peer| format!(",{peer}")));
+    Ok(peers)
+}
+
+/// The addresses of the members of a group, without `target`.
+fn members_of<'a>(
+    group: &TargetGroup,
+    target: &Candidate,
+    fleet: &'a [FleetHost],
+    seeds: Seeds,
+) -> Result<BTreeSet<&'a str>, PeerProblem> {
+    let mut found = BTreeSet::new();
+    for member in targets::choose_peers(group, target, fleet, seeds.of(group)) {
+        if !member.is_chosen {
+            continue;
+        }
+        let addresses = addresses_of(&member, fleet);
+        if addresses.is_empty() {
+            return Err(PeerProblem::NoAddress(member.name()));
+        }
+        found.extend(addresses);
+    }
+    Ok(found)
 }
 
 /// The groups in `to` of which the fault on `target` cannot name all members.
@@ -106,12 +168,14 @@ pub(crate) fn shortfalls(
     to: &str,
     target: &Candidate,
     fleet: &[FleetHost],
-    seed: u64,
+    seeds: Seeds,
 ) -> Vec<Shortfall> {
     let names = BTreeSet::from_iter(to.split(',').filter_map(split).map(|(name, _)| name));
     let groups = names.into_iter().filter_map(|name| find(spec, name).ok());
-    let of_group =
-        |group| shortfall::find(group, &targets::choose_peers(group, target, fleet, seed));
+    let of_group = |group| {
+        let group = &chance::narrow(spec, group, fleet, seeds).ok()?;
+        shortfall::find(group, &targets::choose_peers(group, target, fleet, seeds.of(group)))
+    };
     groups.filter_map(of_group).map(|found| Shortfall { is_peer: true, ..found }).collect()
 }
 

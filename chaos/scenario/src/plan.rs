@@ -8,19 +8,19 @@ use std::collections::BTreeMap;
 
 use probity_proto::commands::{CHECK_KIND, LOAD_KIND};
 use probity_proto::footprint::{turn_name, written_name};
+use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use probity_proto::{key, lower, units};
 
 use crate::any_kind::AnyKind;
+use crate::chance::{self, Seeds};
 use crate::fault::undo_word;
+use crate::parameters::{PlanProblem, fill_parameters, fill_targets};
+use crate::peer_groups::PeerProblem;
+use crate::services::Service;
 use crate::targets::{self, Candidate, FleetHost, Need, check_parameters, choose_targets};
 use crate::{peer_groups, shortfall, steps};
-
-/// A reason why a scenario cannot be planned with the given parameters and fleet.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct PlanProblem(pub String);
 
 /// The plan of a game day, and its explanation.
 #[derive(Debug, Clone, PartialEq)]
@@ -31,12 +31,23 @@ pub struct Planned {
     pub candidates: Vec<Vec<Candidate>>,
 }
 
+/// All that the plan of a step depends on.
+#[derive(Clone, Copy)]
+struct Planner<'a> {
+    spec: &'a ScenarioSpec,
+    values: &'a BTreeMap<String, String>,
+    fleet: &'a [FleetHost],
+    services: &'a [Service],
+    seeds: Seeds,
+}
+
 /// Plans a game day, or returns all problems. Fault ids are unique within the plan. When the plan
 /// is applied, each id gets the name of the game day as a prefix.
 pub fn plan(
     scenario: &Resource,
     parameters: &BTreeMap<String, String>,
     fleet: &[FleetHost],
+    services: &[Service],
     seed: u64,
 ) -> Result<Planned, Vec<PlanProblem>> {
     let Some(Spec::Scenario(spec)) = &scenario.spec else {
@@ -48,14 +59,11 @@ pub fn plan(
     let mut problems = Vec::new();
     let values = fill_parameters(spec, parameters, &mut problems);
     let spec = &fill_targets(spec, &values, &mut problems);
-    let (mut steps, candidates): (Vec<_>, _) = spec
-        .steps
-        .iter()
-        .flat_map(|s| repeated(plan_round(spec, s, &values, fleet, seed, &mut problems), s.repeat))
-        .collect();
+    let planner = Planner { spec, values: &values, fleet, services, seeds: Seeds::new(spec, seed) };
+    let (mut steps, candidates): (Vec<_>, _) =
+        spec.steps.iter().flat_map(|step| plan_turns(planner, step, &mut problems)).collect();
     make_ids_unique(&mut steps);
-    let plan_load =
-        |load| plan_step(spec, load, Some(LOAD_KIND), &values, fleet, seed, &mut problems);
+    let plan_load = |load| plan_step(planner, load, Some(LOAD_KIND), &mut problems);
     let load = spec.load.iter().filter_map(plan_load).map(|(planned, _)| planned).collect();
     if !problems.is_empty() {
         return Err(problems);
@@ -75,133 +83,66 @@ pub fn plan(
         steps,
         load,
         abort_if: spec.abort_if.clone(),
-        expect: spec.expect.clone(),
+        expect: spec.expect.iter().map(|expected| with_pods(spec, expected)).collect(),
+        is_random: chance::is_random(spec),
+        unread_services: String::new(),
         unconfirmed_labels: String::new(),
         owner: String::new(),
     };
     Ok(Planned { plan, candidates })
 }
 
-/// A scenario with the values of its parameters in its target groups. [`plan`] reports problems.
-pub fn with_filled_targets(scenario: &Resource, parameters: &BTreeMap<String, String>) -> Resource {
-    let mut filled = scenario.clone();
-    if let Some(Spec::Scenario(spec)) = &mut filled.spec {
-        let values = fill_parameters(spec, parameters, &mut Vec::new());
-        *spec = fill_targets(spec, &values, &mut Vec::new());
+/// Gives `readyWithin` the pods of its group, because a plan has no groups.
+fn with_pods(spec: &ScenarioSpec, expectation: &Expectation) -> Expectation {
+    let mut expectation = expectation.clone();
+    if let Some(Expect::Ready(ready)) = &mut expectation.expect {
+        let group = spec.targets.iter().find(|group| group.name == ready.target);
+        ready.pods = group.and_then(|group| group.pods.clone());
     }
-    filled
-}
-
-fn fill_targets(
-    spec: &ScenarioSpec,
-    values: &BTreeMap<String, String>,
-    problems: &mut Vec<PlanProblem>,
-) -> ScenarioSpec {
-    let mut spec = spec.clone();
-    for group in &mut spec.targets {
-        let name = group.name.clone();
-        for (field, text) in targets::templates(group) {
-            let mut report =
-                |why| problems.push(PlanProblem(format!("targets.{name}.{field}: {why}")));
-            match lower::with_parameters(text, values) {
-                // An empty namespace would stand for all.
-                Ok(value) if value.is_empty() && !text.is_empty() => {
-                    report(format!("{text} is empty: give it a value with --set"))
-                }
-                Ok(value) => *text = value,
-                Err(why) => report(why),
-            }
-        }
-    }
-    spec
+    expectation
 }
 
 /// The entries of the plan for one step of the scenario, each with its candidates.
 type Round = Vec<(PlannedStep, Vec<Candidate>)>;
 
-/// One copy of a round for each turn.
-fn repeated(round: Round, turns: u32) -> Round {
-    if turns <= 1 {
-        return round;
+/// Plans a round for each turn of a step.
+fn plan_turns(planner: Planner<'_>, step: &ScenarioStep, problems: &mut Vec<PlanProblem>) -> Round {
+    if let Some(why) = steps::overrun(step, planner.values) {
+        problems.push(PlanProblem(format!("step {}: {why}", step.name)));
     }
-    let mut all = Vec::new();
-    for turn in 1..=turns {
-        for (mut step, candidates) in round.iter().cloned() {
-            step.name = turn_name(&step.name, turn);
-            step.awaits_pods =
-                turn > 1 && step.role.is_none() && candidates.iter().any(|c| c.pod.is_some());
-            if !step.group.is_empty() {
-                step.group = turn_name(&step.group, turn);
+    if step.repeat <= 1 {
+        return plan_round(planner, step, problems);
+    }
+    let (mut all, mut step, earlier_problems) = (Vec::new(), step.clone(), problems.len());
+    for turn in 1..=step.repeat {
+        let seeds = planner.seeds.in_turn(turn);
+        for (mut planned, candidates) in plan_round(Planner { seeds, ..planner }, &step, problems) {
+            planned.name = turn_name(&planned.name, turn);
+            if !planned.group.is_empty() {
+                planned.group = turn_name(&planned.group, turn);
             }
-            all.push((step, candidates));
+            if turn > 1 {
+                planned.every_us = step.every_us;
+                planned.awaits_pods =
+                    planned.role.is_none() && candidates.iter().any(|c| c.pod.is_some());
+            }
+            all.push((planned, candidates));
+        }
+        if problems.len() > earlier_problems {
+            break;
+        }
+        if step.every_us > 0 {
+            "0s".clone_into(&mut step.after);
         }
     }
     all
 }
 
-/// Maximum number of parameters of a game day. A scenario cannot define more.
-const PARAMETERS_MAX: usize = 100;
-
-/// The value of each parameter: the given one, or else the default. Values are checked against the
-/// type and the maximum of their parameter.
-fn fill_parameters(
-    spec: &ScenarioSpec,
-    given: &BTreeMap<String, String>,
-    problems: &mut Vec<PlanProblem>,
-) -> BTreeMap<String, String> {
-    if given.len() > PARAMETERS_MAX {
-        let message = format!(
-            "{} parameters are given, but at most {PARAMETERS_MAX} are allowed",
-            given.len()
-        );
-        problems.push(PlanProblem(message));
-        return BTreeMap::new();
-    }
-    for name in given.keys().filter(|name| !spec.parameters.iter().any(|p| &p.name == *name)) {
-        let known: Vec<&str> = spec.parameters.iter().map(|p| p.name.as_str()).collect();
-        problems
-            .push(PlanProblem(format!("unknown parameter {name:?} (known: {})", known.join(", "))));
-    }
-    let mut values = BTreeMap::new();
-    for parameter in &spec.parameters {
-        let value = given.get(&parameter.name).unwrap_or(&parameter.default).clone();
-        let number = |text: &str| match parameter.r#type.as_str() {
-            "duration" => units::parse_duration(text),
-            "percent" => units::parse_percent_ppm(text).map(u64::from),
-            "rate" => units::parse_bytes(text),
-            "int" => text.parse::<u64>().map_err(|_| format!("{text:?} is not a whole number")),
-            _ => Ok(0),
-        };
-        match number(&value) {
-            Err(message) => {
-                problems.push(PlanProblem(format!("parameter {}: {message}", parameter.name)))
-            }
-            Ok(n)
-                if !parameter.max.is_empty() && number(&parameter.max).is_ok_and(|max| n > max) =>
-            {
-                problems.push(PlanProblem(format!(
-                    "parameter {}: {value} is above its maximum of {}",
-                    parameter.name, parameter.max
-                )));
-            }
-            Ok(_) => {}
-        }
-        values.insert(parameter.name.clone(), value);
-    }
-    values
-}
-
 /// Plans one step of the scenario. Each member of a parallel step, and each level of a ramp,
 /// becomes a step of the plan.
-fn plan_round(
-    spec: &ScenarioSpec,
-    step: &ScenarioStep,
-    values: &BTreeMap<String, String>,
-    fleet: &[FleetHost],
-    seed: u64,
-    problems: &mut Vec<PlanProblem>,
-) -> Round {
-    let pause = lower::with_parameters(&step.after, values).and_then(|t| units::parse_duration(&t));
+fn plan_round(planner: Planner<'_>, step: &ScenarioStep, problems: &mut Vec<PlanProblem>) -> Round {
+    let pause =
+        lower::with_parameters(&step.after, planner.values).and_then(|t| units::parse_duration(&t));
     let after_us = match pause {
         Ok(after_us) => after_us,
         Err(message) => {
@@ -214,21 +155,13 @@ fn plan_round(
         return vec![(PlannedStep { name, gate, after_us, ..PlannedStep::default() }, Vec::new())];
     }
     if step.check_timeout_us > 0 {
-        return Vec::from_iter(plan_step(
-            spec,
-            step,
-            Some(CHECK_KIND),
-            values,
-            fleet,
-            seed,
-            problems,
-        ));
+        return Vec::from_iter(plan_step(planner, step, Some(CHECK_KIND), problems));
     }
     let (mut round, mut whole) = (Vec::new(), Vec::new());
     for member in steps::members(step) {
         let levels = steps::levels(member);
         for (number, level) in (1..).zip(&levels) {
-            let planned = plan_step(spec, level, None, values, fleet, seed, problems);
+            let planned = plan_step(planner, level, None, problems);
             let Some((mut planned, candidates)) = planned else { break };
             if !step.parallel.is_empty() {
                 planned.group.clone_from(&step.name);
@@ -278,27 +211,17 @@ fn make_ids_unique(steps: &mut [PlannedStep]) {
 
 /// `helper` is the kind of the command, if that is a check or a load.
 fn plan_step(
-    spec: &ScenarioSpec,
+    planner: Planner<'_>,
     step: &ScenarioStep,
     helper: Option<&str>,
-    values: &BTreeMap<String, String>,
-    fleet: &[FleetHost],
-    seed: u64,
     problems: &mut Vec<PlanProblem>,
 ) -> Option<(PlannedStep, Vec<Candidate>)> {
+    let Planner { spec, values, fleet, seeds, .. } = planner;
     let noun = if helper == Some(LOAD_KIND) { "load" } else { "step" };
     let mut report =
         |message: String| problems.push(PlanProblem(format!("{noun} {}: {message}", step.name)));
-    let mut params = BTreeMap::new();
     let example = peer_groups::with_examples(spec, step).map_err(|e| report(e.to_string())).ok()?;
-    for (key, text) in &example.with {
-        match lower::with_parameters(text, values) {
-            Ok(value) => {
-                params.insert(key.clone(), value);
-            }
-            Err(message) => report(message),
-        }
-    }
+    let params = fill_values(&example.with, values, &mut report);
     let mut time = |text: &str| {
         lower::with_parameters(text, values)
             .and_then(|t| units::parse_duration(&t))
@@ -315,16 +238,19 @@ fn plan_step(
         report(format!("the undo class of {} is only {}", kind.name(), undo_word(kind.undo())));
     }
     let need = Need { kind, params: &params, hold_us, is_helper: helper.is_some() };
-    let candidates = choose_targets(group, &need, fleet, seed).map_err(&mut report).ok()?;
+    let group =
+        &chance::narrow(spec, group, fleet, seeds).map_err(|e| report(e.to_string())).ok()?;
+    let candidates =
+        choose_targets(group, &need, fleet, seeds.of(group)).map_err(&mut report).ok()?;
+    let mut planned = PlannedStep { after_us, ..without_faults(planner, step, group, &candidates) };
     let mut faults = Vec::new();
     for (number, target) in candidates.iter().filter(|c| c.is_chosen).enumerate() {
         let mut params = params.clone();
         if let Some(to) = step.with.get("to")
             && example.with != step.with
         {
-            let to = peer_groups::resolve(spec, to, target, fleet, seed);
-            let to = to.map_err(|why| report(format!("with.to: {why}"))).ok()?;
-            params.insert("to".to_owned(), lower::with_parameters(&to, values).ok()?);
+            let to = resolve_peers(planner, to, target, &mut planned);
+            params.insert("to".to_owned(), to.map_err(|e| report(format!("with.to: {e}"))).ok()?);
             if let Some((field, message)) = check_parameters(kind, Some(group), &params).pop() {
                 report(format!("{field}: {message}"));
                 return None;
@@ -334,34 +260,59 @@ fn plan_step(
         let fault = FaultSpec { kind: name, params, undo: kind.undo() as i32 };
         faults.push(plan_fault(&step.name, number, target, fault));
     }
-    let common =
-        PlannedStep { after_us, ..without_faults(spec, step, group, &candidates, fleet, seed) };
     let planned = match helper {
-        Some(_) => PlannedStep { helpers: faults, hold_us: step.check_timeout_us, ..common },
-        None => PlannedStep { faults, may_fail: group.may_fail, hold_us, ..common },
+        Some(_) => PlannedStep { helpers: faults, hold_us: step.check_timeout_us, ..planned },
+        None => PlannedStep { faults, hold_us, may_fail: group.may_fail, ..planned },
     };
     Some((planned, candidates))
 }
 
 fn without_faults(
-    spec: &ScenarioSpec,
+    planner: Planner<'_>,
     step: &ScenarioStep,
     group: &TargetGroup,
     candidates: &[Candidate],
-    fleet: &[FleetHost],
-    seed: u64,
 ) -> PlannedStep {
+    let Planner { spec, fleet, seeds, .. } = planner;
     let mut shortfalls = Vec::from_iter(shortfall::find(group, candidates));
     if let Some((to, first)) = step.with.get("to").zip(candidates.iter().find(|c| c.is_chosen)) {
-        shortfalls.extend(peer_groups::shortfalls(spec, to, first, fleet, seed));
+        shortfalls.extend(peer_groups::shortfalls(spec, to, first, fleet, seeds));
     }
     PlannedStep {
         name: step.name.clone(),
         dependency: step.dependency.clone(),
         role: targets::role_choice(group, candidates),
+        one_of: chance::chosen_label(group).unwrap_or_default(),
         shortfalls,
         ..PlannedStep::default()
     }
+}
+
+/// The parameters of a fault, with the values of the scenario's parameters.
+fn fill_values(
+    with: &BTreeMap<String, String>,
+    values: &BTreeMap<String, String>,
+    mut report: impl FnMut(String),
+) -> BTreeMap<String, String> {
+    let fill = |(key, text): (&String, &String)| {
+        Some((key.clone(), lower::with_parameters(text, values).map_err(&mut report).ok()?))
+    };
+    with.iter().filter_map(fill).collect()
+}
+
+/// The value of `to` for the fault on `target`. Notes in `step` the Services that bypass it.
+fn resolve_peers(
+    planner: Planner<'_>,
+    to: &str,
+    target: &Candidate,
+    step: &mut PlannedStep,
+) -> Result<String, PeerProblem> {
+    let Planner { spec, values, fleet, services, seeds } = planner;
+    let peers = peer_groups::resolve(spec, to, values, target, fleet, services, seeds)?;
+    step.bypassing_services.extend(peers.bypassing);
+    step.bypassing_services.sort();
+    step.bypassing_services.dedup();
+    Ok(peers.to)
 }
 
 fn plan_fault(step: &str, number: usize, target: &Candidate, mut spec: FaultSpec) -> PlannedFault {
@@ -403,13 +354,9 @@ mod tests {
             max_duration_us: 600_000_000,
             targets: vec![TargetGroup {
                 name: "app".to_owned(),
-                selector: None,
-                hosts: Vec::new(),
-                pods: None,
                 percent: 50,
                 max: 2,
-                where_up: String::new(),
-                may_fail: false,
+                ..TargetGroup::default()
             }],
             steps: vec![ScenarioStep {
                 name: "slow".to_owned(),
@@ -439,8 +386,8 @@ mod tests {
     fn same_seed_picks_the_same_probers() {
         let fleet: Vec<FleetHost> = (0..6).map(|i| prober(&format!("p{i}"))).collect();
 
-        let one = plan(&scenario(), &BTreeMap::new(), &fleet, 7).expect("plans");
-        let same = plan(&scenario(), &BTreeMap::new(), &fleet, 7).expect("plans");
+        let one = plan(&scenario(), &BTreeMap::new(), &fleet, &[], 7).expect("plans");
+        let same = plan(&scenario(), &BTreeMap::new(), &fleet, &[], 7).expect("plans");
         assert_eq!(one, same);
         let one = one.plan;
         assert_eq!(one.steps[0].faults.len(), 2, "50 % of 6 probers, limited to 2");
@@ -449,7 +396,7 @@ mod tests {
             Some("300ms")
         );
         let picks: std::collections::BTreeSet<_> = (0..20)
-            .filter_map(|seed| plan(&scenario(), &BTreeMap::new(), &fleet, seed).ok())
+            .filter_map(|seed| plan(&scenario(), &BTreeMap::new(), &fleet, &[], seed).ok())
             .map(|p| p.plan.steps[0].faults[0].prober.clone())
             .collect();
         assert!(picks.len() > 1, "20 seeds all picked the same prober");
@@ -464,7 +411,7 @@ mod tests {
         let mut fleet = [prober("a"), prober("b")];
         fleet[1].prober.labels = labels("1s");
 
-        let planned = plan(&scenario, &labels("1s"), &fleet, 1).expect("plans");
+        let planned = plan(&scenario, &labels("1s"), &fleet, &[], 1).expect("plans");
 
         assert_eq!(planned.plan.steps[0].faults[0].prober, "b");
     }
@@ -475,7 +422,7 @@ mod tests {
 
         let given = [("delay".to_owned(), "3s".to_owned())].into();
         let problems =
-            plan(&scenario(), &given, &fleet, 1).expect_err("the delay is above its maximum");
+            plan(&scenario(), &given, &fleet, &[], 1).expect_err("the delay is above its maximum");
         assert_eq!(problems[0].to_string(), "parameter delay: 3s is above its maximum of 2s");
     }
 
@@ -483,7 +430,7 @@ mod tests {
     fn prober_without_the_proxy_is_not_picked() {
         let mut other = prober("p");
         other.prober.proxies.clear();
-        let problems = plan(&scenario(), &BTreeMap::new(), &[other], 1).expect_err("no proxy");
+        let problems = plan(&scenario(), &BTreeMap::new(), &[other], &[], 1).expect_err("no proxy");
         assert_eq!(
             problems[0].to_string(),
             "step slow: none of 1 probers in target group \"app\" can inject proxy.latency: p: \

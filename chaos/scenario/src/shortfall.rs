@@ -98,7 +98,7 @@ mod tests {
         let targets = vec![TargetGroup { name: "zone".into(), ..group }, all];
         let spec = ScenarioSpec { targets, steps: vec![step], ..ScenarioSpec::default() };
         let scenario = Resource { spec: Some(Spec::Scenario(spec)), ..Resource::default() };
-        let planned = plan(&scenario, &BTreeMap::new(), fleet, 1).expect("a plan");
+        let planned = plan(&scenario, &BTreeMap::new(), fleet, &[], 1).expect("a plan");
         let step = &planned.plan.steps[0];
         (step.faults.len(), Vec::from_iter(shortfall::describe(step, "reached")).join("; "))
     }

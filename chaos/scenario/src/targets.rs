@@ -124,13 +124,17 @@ pub(crate) fn check_parameters(
 ) -> Vec<(String, String)> {
     let mut given = given.clone();
     let mut problems = Vec::new();
-    if let (AnyKind::Removal(_), Some(TargetGroup { pods, selector, hosts, .. })) = (kind, group)
+    if let (AnyKind::Removal(_), Some(TargetGroup { pods, selector, hosts, one_of, .. })) =
+        (kind, group)
         && (pods.is_none()
+            || !one_of.is_empty()
             || !hosts.is_empty()
             || selector.as_ref().is_some_and(|s| !s.match_labels.is_empty()))
     {
-        let message =
-            format!("{} needs a group with pods, and without a selector or hosts", kind.name());
+        let message = format!(
+            "{} needs a group with pods, and without selector, hosts or oneOf",
+            kind.name()
+        );
         problems.push(("target".to_owned(), message));
     }
     if group.is_some_and(|group| group.pods.is_some()) {
@@ -145,6 +149,17 @@ pub(crate) fn check_parameters(
     problems
         .extend(kind.check(&given).into_iter().map(|(name, why)| (format!("with.{name}"), why)));
     problems
+}
+
+/// Whether the configuration of a prober allows a kind of fault, even if it cannot inject it now.
+pub(crate) fn allows_fault(prober: &ProberRecord, kind: AnyKind) -> bool {
+    let find = |name: &str| prober.capabilities.iter().find(|c| c.name == name);
+    match kind {
+        AnyKind::Host(_) => find(&kind.capability()).is_some(),
+        AnyKind::Proxy(_) => find(&kind.capability()).is_some_and(|c| c.available),
+        AnyKind::Command { .. } => find(COMMAND_CAPABILITY).is_some(),
+        AnyKind::Removal(_) => prober.name == API_SERVER,
+    }
 }
 
 /// The mechanism by which the prober's host would inject the fault, or why the host would refuse

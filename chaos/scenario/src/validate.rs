@@ -52,6 +52,7 @@ pub fn validate(spec: &ScenarioSpec) -> Vec<SpecProblem> {
     check_groups(spec, &mut found);
     check_turns(spec, &mut found);
     check_moves(spec, &mut found);
+    check_readiness(spec, &mut found);
     let flaws = crate::exploration::flaws(spec).into_iter().take(PROBLEMS_MAX);
     found.extend(flaws.map(|(path, (message, hint))| SpecProblem { path, message, hint }));
     let time = |text: &str| units::parse_duration(text).ok();
@@ -102,7 +103,34 @@ fn check_moves(spec: &ScenarioSpec, found: &mut Vec<SpecProblem>) {
     }
 }
 
+/// Checks that each `readyWithin` names a group of pods.
+fn check_readiness(spec: &ScenarioSpec, found: &mut Vec<SpecProblem>) {
+    for (i, expectation) in spec.expect.iter().enumerate() {
+        let Some(expectation::Expect::Ready(ReadyExpectation { target, .. })) = &expectation.expect
+        else {
+            continue;
+        };
+        let (message, hint) = match spec.targets.iter().find(|group| group.name == *target) {
+            None => (format!("unknown target group {target:?}"), "see spec.targets"),
+            Some(group) if group.pods.is_some() => continue,
+            Some(_) => (
+                format!("{target:?} has no pods that could be ready"),
+                "for hosts, write {probe: NAME, verdict: up, recoversWithin: 1m}",
+            ),
+        };
+        let path = format!("spec.expect[{i}].target");
+        found.push(SpecProblem { path, message, hint: hint.to_owned() });
+    }
+}
+
 fn check_turns(spec: &ScenarioSpec, found: &mut Vec<SpecProblem>) {
+    for (i, step) in spec.steps.iter().enumerate() {
+        found.extend(steps::overrun(step, &Default::default()).map(|message| SpecProblem {
+            path: format!("spec.steps[{i}].every"),
+            message,
+            hint: "shorten for, or leave it out".to_owned(),
+        }));
+    }
     let turns: u32 = spec.steps.iter().map(|step| step.repeat.max(1)).sum();
     if turns > TURNS_MAX {
         found.push(SpecProblem {

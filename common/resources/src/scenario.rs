@@ -120,11 +120,23 @@ fields! {
         percent: u32 = int(1..=100).or("100"),
         /// The maximum number of hosts or pods that get the faults.
         max: u32 = int(1..=10_000),
+        /// With max or percent: each run and each repetition chooses its hosts or pods at random.
+        random: bool = flag().or("false"),
+        /// A label of probers. Each run and each repetition keeps only the hosts that have one
+        /// random value of it, or the pods on these hosts.
+        one_of: String = parsed(label_text, "zone"),
         /// Allows the probes of a chosen host or pod to fail, until 1m after the undo.
         /// spec.notifications then applies to their alerts, which do not count as unexpected pages.
         may_fail: bool = flag().or("false"),
     }
-    rules [Rule::requires("whereUp", "max"), Rule::excludes("whereUp", &["percent", "hosts"])]
+    rules [
+        Rule::requires("whereUp", "max"),
+        Rule::excludes("whereUp", &["percent", "hosts", "random: true", "oneOf"]),
+        Rule::any_of(&["max", "percent"], "has nothing to choose, because all get the fault")
+            .with("random: true")
+            .at("random")
+            .hint("add max: 1"),
+    ]
 }
 
 fields! {
@@ -185,19 +197,25 @@ fn target((name, f): (String, TargetFields)) -> TargetGroup {
         pods: f.pods,
         where_up: f.where_up,
         may_fail: f.may_fail,
+        random: f.random,
+        one_of: f.one_of,
     }
 }
 
 const BUDGET_KEYS: &[&str] = &["budgetLeft", "budgetSpent", "budgetBelow"];
-const CONDITION_FORMS: &str = "{probe, verdict}, {slo, budgetLeft}, {slo, budgetSpent}, \
-    {slo, budgetBelow}, {page: unexpected}, {promql, above}, {promql, below} or {alert: SLO/RULE}";
+const CONDITION_FORMS: &str = "{probe, verdict}, {probe, downFor}, {slo, budgetLeft}, \
+    {slo, budgetSpent}, {slo, budgetBelow}, {page: unexpected}, {promql, above}, {promql, below} \
+    or {alert: SLO/RULE}";
 
 fields! {
     struct ConditionFields {
-        /// Name of a probe, for verdict.
+        /// Name of a probe, for verdict or downFor.
         probe: String = text_like("web"),
         /// The probe has this verdict.
         verdict: Option<Verdict> = words(VERDICTS),
+        /// For abortIf: a target of the probe has had no good run for this long. The probe gets
+        /// extra runs, so this guard acts much sooner than a verdict.
+        down_for: u64 = duration_in("1s", "1h"),
         /// Name of an SLO, for budgetLeft, budgetBelow or budgetSpent.
         slo: String = text_like("web"),
         /// At least this much of the error budget is left.
@@ -224,7 +242,13 @@ fields! {
     rules [
         Rule::any_of(&["probe", "slo", "alert", "promql", "page"], "is not a condition")
             .hint(CONDITION_FORMS),
-        Rule::requires("probe", "verdict").without("slo").without("alert").without("promql"),
+        Rule::requires("probe", "verdict")
+            .without("downFor")
+            .without("slo")
+            .without("alert")
+            .without("promql"),
+        Rule::need(&["downFor"], "probe"),
+        Rule::excludes("downFor", &["verdict"]),
         Rule::excludes("page", &["probe", "slo", "alert", "promql"]),
         Rule::need(&["budgetBelow"], "slo"),
         Rule::one_of("limit", BUDGET_KEYS)
@@ -244,6 +268,9 @@ fn steady(f: ConditionFields, errors: &mut ValidationErrors) -> Condition {
     if f.page {
         f.here.reject(errors, "page", "is not a steady state", "move it to abortIf");
     }
+    if f.down_for > 0 {
+        f.here.reject(errors, "downFor", "is not a steady state", "move it to abortIf");
+    }
     condition(f, errors)
 }
 
@@ -261,7 +288,7 @@ fn condition(f: ConditionFields, errors: &mut ValidationErrors) -> Condition {
     let is_query = has("promql") && has("above") != has("below");
     let forms: [(bool, &[&str]); 5] = [
         (f.page, &["page"]),
-        (!f.probe.is_empty() && has("verdict"), &["probe", "verdict"]),
+        (!f.probe.is_empty() && (has("verdict") || has("downFor")), &["probe", "verdict"]),
         (
             !f.slo.is_empty() && BUDGET_KEYS.iter().filter(|key| f.here.has(key)).count() == 1,
             &["slo", "budgetLeft", "budgetSpent", "budgetBelow"],
@@ -289,6 +316,7 @@ fn condition(f: ConditionFields, errors: &mut ValidationErrors) -> Condition {
         budget_below_ppm: f.budget_below,
         unexpected_page: f.page,
         chosen_pods: Vec::new(),
+        down_for_us: f.down_for,
         alert: f.alert,
         not_firing: !f.firing,
         promql: Some(query).filter(|_| is_query),
@@ -333,16 +361,30 @@ fields! {
         slo: String = text(),
         /// The game day may cost at most this much of the error budget.
         budget_spent: u32 = percent(),
-        /// For movesWithin: the name of an entry in targets that has whereUp.
+        /// The name of an entry in targets: with whereUp for movesWithin, or with pods for
+        /// readyWithin.
         target: Option<String> = text(),
         /// Another host or pod must take over the target's role, such as primary, within this time
         /// of the injection, and keep it until the undo.
         moves_within: u64 = duration_in("100ms", "1d"),
+        /// The target must have as many ready pods as before the step within this time of the
+        /// undo, or of the injection if the fault is permanent.
+        ready_within: u64 = duration_in("1s", "1d"),
+        /// A query in PromQL, whose result must stay above or below a number during the step.
+        promql: String = promql(),
+        /// The result of the query stays above this number.
+        above: String = decimal(),
+        /// The result of the query stays below this number.
+        below: String = decimal(),
+        /// The name of the DataSource that runs the query.
+        source: String = name().or("prometheus"),
     }
     rules [
-        Rule::one_of("subject", &["alert", "probe", "slo", "target"]),
-        Rule::requires("target", "movesWithin"),
-        Rule::need(&["movesWithin"], "target"),
+        Rule::one_of("subject", &["alert", "probe", "slo", "target", "promql"]),
+        Rule::one_of("limit", &["movesWithin", "readyWithin"]).with("target"),
+        Rule::need(&["movesWithin", "readyWithin"], "target"),
+        Rule::one_of("limit", &["above", "below"]).with("promql"),
+        Rule::need(&["above", "below", "source"], "promql"),
         Rule::any_of(ALERT_KEYS, ALERT_HAS_NO_GOAL).with("alert").hint(ALERT_GOALS),
         Rule::need(ALERT_KEYS, "alert"),
         Rule::requires("probe", "verdict").without("outageAtMost"),
@@ -409,7 +451,13 @@ fn expectation(f: ExpectationFields, errors: &mut ValidationErrors) -> Expectati
             errors_max_ppm: f.max_errors,
         })
     } else if let Some(target) = f.target {
-        Expect::Move(MoveExpectation { target, within_us: f.moves_within })
+        match f.ready_within {
+            0 => Expect::Move(MoveExpectation { target, within_us: f.moves_within }),
+            within_us => Expect::Ready(ReadyExpectation { target, within_us, pods: None }),
+        }
+    } else if f.here.has("promql") {
+        let ExpectationFields { promql: query, source, above, below, .. } = f;
+        Expect::Promql(PromqlCondition { query, source, above, below })
     } else {
         Expect::Budget(BudgetExpectation { slo: f.slo, at_most_ppm: f.budget_spent })
     };

@@ -55,7 +55,8 @@ fields! {
         dependency: String = text_like("redis.shop:6379"),
         /// How long to wait before the step: a duration or a parameter.
         after: String = string(time, "30s").or("0s"),
-        /// How long the fault lasts: a duration or a parameter.
+        /// How long the fault lasts: a duration or a parameter. With every, the default is half of
+        /// that time.
         r#for: String = string(time, "5m"),
         /// The riskiest kind of undo that the step accepts. An automatic fault ends even if Probity
         /// is killed, a supervised fault must be undone by Probity, and a permanent fault cannot be
@@ -64,9 +65,9 @@ fields! {
     }
     rules [
         Rule::requires("fault", "target"),
-        Rule::requires("fault", "for"),
+        Rule::requires("fault", "for").without("every"),
         Rule::requires("run", "target"),
-        Rule::requires("run", "for"),
+        Rule::requires("run", "for").without("every"),
         Rule::need(&["undoBy"], "run"),
         Rule::excludes("run", &["with", "ramp"]),
     ]
@@ -150,6 +151,9 @@ fields! {
         timeout: u64 = duration_in("1s", "1d").or("1m"),
         /// How often the step runs. Each repetition is evaluated separately.
         repeat: u32 = int(1..=PARTS_MAX as u32),
+        /// With repeat: the time from the start of one repetition to that of the next, which does
+        /// not wait for the evaluation of the previous one.
+        every: u64 = duration_in("2s", "1d"),
     }
     rules [
         Rule::one_of("action", &["fault", "run", "gate", "parallel", "check"]),
@@ -157,6 +161,7 @@ fields! {
         Rule::excludes("check", &["with", "ramp", "for", "undo", "dependency"]),
         Rule::need(&["timeout"], "check"),
         Rule::excludes("repeat", &["gate", "check"]),
+        Rule::need(&["every"], "repeat"),
         Rule::excludes("gate", FAULT_KEYS),
         Rule::excludes("parallel", FAULT_KEYS),
     ]
@@ -166,7 +171,12 @@ fields! {
 pub(super) fn step() -> Type<ScenarioStep> {
     object(|f: StepFields, errors| {
         if f.check.is_empty() {
-            return ScenarioStep { gate: f.gate, parallel: f.parallel, repeat: f.repeat, ..f.step };
+            let StepFields { gate, parallel, repeat, every: every_us, mut step, .. } = f;
+            if every_us > 0 && parallel.is_empty() && step.r#for.is_empty() {
+                // The other half is for the injection and the undo, or for a pod to stop.
+                step.r#for = units::format_duration(every_us / 2);
+            }
+            return ScenarioStep { gate, parallel, repeat, every_us, ..step };
         }
         check_words(&f.here, "check", &f.check, errors);
         ScenarioStep { check_timeout_us: f.timeout, ..with_helper(f.step, f.check) }

@@ -337,13 +337,17 @@ fn schema_and_parser_accept_the_same_documents() {
             }
             let verdict = json!({"probe": "web", "verdict": "up"});
             let moves = json!({"target": "a", "movesWithin": "5s"});
-            for form in [verdict, moves, json!({"slo": "web", "budgetSpent": "1%"})] {
+            let query = json!({"promql": "up", "above": 0});
+            let other = json!({"promql": "up", "below": 1});
+            for form in [verdict, moves, query, other, json!({"slo": "web", "budgetSpent": "1%"})] {
                 let document = with(&document, "/spec", "expect", &json!([form]));
                 comparison.visit(&document, "/spec/expect/0", &expect["items"]);
             }
         }
     }
 
+    // Guards and the steady state share one definition.
+    comparison.used.remove("\"Scenario\"/spec/steadyState/0/downFor");
     let unused = comparison.used.iter().filter(|(_, is_used)| !**is_used);
     let unused = unused.map(|(field, _)| format!("no valid use of {field}"));
     let wrong: Vec<String> = comparison.wrong.into_iter().chain(unused).collect();

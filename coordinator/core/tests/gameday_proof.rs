@@ -4,6 +4,7 @@
 //! `PROBITY_OUTAGES` sets the number of outages of each test, and `--nocapture` shows the counts.
 
 mod alerts;
+mod guards;
 mod moves;
 mod rate_limits;
 mod reach;

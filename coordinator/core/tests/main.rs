@@ -31,6 +31,7 @@ mod gameday_exploration;
 mod gameday_failover;
 mod gameday_habit;
 mod gameday_proof;
+mod gameday_queries;
 mod gameday_strict;
 mod history;
 mod holds;

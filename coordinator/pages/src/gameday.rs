@@ -143,7 +143,9 @@ fn head(day: &Object<GameDay>, now: Now<'_>) -> Head {
     head.more = html! {
         @if !details.is_empty() { b { (details) } " " }
         "Game day " (name) ", " (now.format(status.started_at, "%-d %b, %R")) ", by "
-        (text(&actors(status))) "."
+        (text(&actors(status)))
+        @if status.plan.random { ", with seed " (status.plan.seed) }
+        "."
         @if status.result.is_none() { " " b { "Running" } "." }
     };
     head

@@ -40,9 +40,10 @@ pub(crate) fn scenario_forms(may: &Permissions, all: &List<Scenario>, words: &st
     }
 }
 
-/// What a person must know before a game day: its steps, its costs and its warnings.
+/// What a person must know before a game day: its steps, notes, costs and warnings.
 pub fn plan_notes(plan: &Plan) -> Vec<String> {
     let mut notes: Vec<String> = plan.load.iter().chain(&plan.steps).map(step_note).collect();
+    notes.extend(plan.notes.iter().map(|note| format!("Note: {note}.")));
     notes.extend(plan.costs.iter().map(cost_note));
     notes.extend(plan.unconfirmed_labels.iter().map(|why| {
         format!("Warning: check that these pods still have the labels of their start ({why}).")

@@ -267,8 +267,14 @@ pub fn step_name(step: &PlannedStep) -> String {
 
 /// What a step does, with its parameters.
 pub fn action(step: &PlannedStep) -> String {
-    let Some((probe, max)) = step.where_up.as_ref().zip(step.max) else { return deed(step) };
-    format!("{}, only where {probe} is up when it begins (at most {max})", deed(step))
+    let mut parts = vec![deed(step)];
+    if let Some((probe, max)) = step.where_up.as_ref().zip(step.max) {
+        parts.push(format!("only where {probe} is up when it begins (at most {max})"));
+    }
+    parts.extend(step.one_of.as_ref().map(|label| format!("in {label}")));
+    let pace = step.every_seconds.map(measured);
+    parts.extend(pace.map(|time| format!("{time} after the previous one began")));
+    parts.join(", ")
 }
 
 fn deed(step: &PlannedStep) -> String {

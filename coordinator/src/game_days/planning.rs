@@ -7,12 +7,47 @@ use probity_coordinator_node::tasks::run_blocking;
 use probity_coordinator_node::{Live, Node};
 use probity_core::{State, gameday, invited, resource_key};
 use probity_proto::ResourceKind;
+use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use probity_scenario::{FleetHost, Planned};
+use prost::Message;
 use tonic::Status;
 
 use crate::leader::alert_sources::{self, SourceClients};
-use crate::pods::{evictions, labels};
+use crate::pods::{evictions, labels, services};
+
+/// A new seed has at most six digits, so that a user can type it.
+const SEED_MAX: u64 = 999_999;
+
+/// Where the seed of a plan comes from.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Seed {
+    Given(u64),
+    /// A new one if the scenario has `random` or `oneOf`, and otherwise this one.
+    NewOr(u64),
+}
+
+impl Seed {
+    fn of(self, scenario: &Resource) -> u64 {
+        match (self, &scenario.spec) {
+            (Seed::NewOr(_), Some(Spec::Scenario(spec))) if probity_scenario::is_random(spec) => {
+                rand::random_range(0..=SEED_MAX)
+            }
+            (Seed::Given(seed) | Seed::NewOr(seed), _) => seed,
+        }
+    }
+}
+
+/// Identifies what a user confirms: the scenario, its faults and their targets.
+pub(crate) fn fingerprint(plan: &GameDayPlan) -> String {
+    let confirmed = GameDayPlan {
+        scenario_generation: plan.scenario_generation,
+        steps: plan.steps.clone(),
+        load: plan.load.clone(),
+        ..GameDayPlan::default()
+    };
+    format!("{:08x}", crc32c::crc32c(&confirmed.encode_to_vec()))
+}
 
 /// Returns the plan, and its JSON for the read API. If the scenario cannot be planned, the error
 /// has the code `FailedPrecondition`.
@@ -22,7 +57,7 @@ pub(crate) async fn plan(
     namespace: &str,
     scenario: &str,
     parameters: BTreeMap<String, String>,
-    seed: u64,
+    seed: Seed,
 ) -> Result<(GameDayPlan, String), Status> {
     let (namespace, name) = (namespace.to_owned(), scenario.to_owned());
     let look = move |state: &State, _: &Live<'_>| {
@@ -37,6 +72,7 @@ pub(crate) async fn plan(
     };
     let scenario = node.query(look).await.map_err(Status::from)?;
     let scenario = scenario.map_err(Status::failed_precondition)?;
+    let seed = seed.of(&scenario);
     let planned = for_present_fleet(node, scenario, parameters, seed).await?;
     alert_sources::refresh(node, clients, &planned.plan).await;
     let preview = move |state: &State, _: &Live<'_>| {
@@ -67,9 +103,13 @@ pub(super) async fn for_present_fleet(
         Ok(present) => (present, None),
         Err(error) => (probers.clone(), Some(error)),
     };
+    let (services, unread_services) = match services::of_peers(&filled, &present).await {
+        Ok(services) => (services, String::new()),
+        Err(error) => (Vec::new(), error.to_string()),
+    };
     present.extend(evictions::candidates(&filled).await.map_err(Status::failed_precondition)?);
     let planned = run_blocking(move || {
-        let plan = probity_scenario::plan(&scenario, &parameters, &present, seed);
+        let plan = probity_scenario::plan(&scenario, &parameters, &present, &services, seed);
         plan.map_err(|problems| {
             problems.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
         })
@@ -77,6 +117,7 @@ pub(super) async fn for_present_fleet(
     .await
     .map_err(|e| Status::internal(e.to_string()))?;
     let mut planned = planned.map_err(Status::failed_precondition)?;
+    planned.plan.unread_services = unread_services;
     labels::confirm(node, &mut planned.plan, &probers, error).await;
     Ok(planned)
 }

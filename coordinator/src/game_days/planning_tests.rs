@@ -30,7 +30,7 @@ fn plan(steps: &str, expect: &str) -> Result<Vec<PlannedStep>, String> {
         ..ProberRecord::default()
     };
     let fleet = [FleetHost { prober, pods: Default::default() }];
-    let planned = probity_scenario::plan(scenario, &Default::default(), &fleet, 1);
+    let planned = probity_scenario::plan(scenario, &Default::default(), &fleet, &[], 1);
     planned.map(|planned| planned.plan.steps).map_err(|problems| problems[0].to_string())
 }
 

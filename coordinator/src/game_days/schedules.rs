@@ -139,7 +139,7 @@ impl Due {
         }
         if op.due_at_us != 0 && op.problem.is_empty() {
             // Each time has its own seed, so that the targets take turns.
-            let seed = op.due_at_us.unsigned_abs() / 1_000_000;
+            let seed = planning::Seed::Given(op.due_at_us.unsigned_abs() / 1_000_000);
             let (namespace, defaults) = (&op.namespace, BTreeMap::new());
             match planning::plan(node, clients, namespace, &op.scenario, defaults, seed).await {
                 Ok((plan, _)) if plan.encoded_len() > PLAN_BYTES_MAX => {

@@ -27,8 +27,8 @@ struct Turn {
 
 /// Works while this member leads.
 pub(crate) async fn run(node: Node, stop: CancellationToken) {
-    let waiting = |state: &State, _: &Live<'_>| {
-        let days = state.game_days.iter().filter(|day| day.waiting_since_us != 0);
+    let waiting = |state: &State, live: &Live<'_>| {
+        let days = state.game_days.iter().filter(|day| turns::needs_pods(day, live.now_us));
         Vec::from_iter(days.filter_map(|day| Turn::of(state, day)))
     };
     let work = async {
@@ -52,16 +52,21 @@ impl Turn {
         let key = resource_key(ResourceKind::Scenario.name(), &plan.namespace, &plan.scenario);
         let mut scenario =
             state.resources.get(&key).filter(|r| r.generation == plan.scenario_generation).cloned();
+        let mut seed = plan.seed.wrapping_add(day.step.into());
         if let Some(Resource { spec: Some(Spec::Scenario(spec)), .. }) = &mut scenario {
-            let step = spec
+            let (step, turn) = spec
                 .steps
                 .iter()
-                .flat_map(|step| std::iter::repeat_n(step, step.repeat.max(1) as usize))
+                .flat_map(|step| (1..=step.repeat.max(1)).map(move |turn| (step, turn)))
                 .nth(turns::number(day))?;
             spec.steps = vec![ScenarioStep { repeat: 0, ..step.clone() }];
             spec.load.clear();
+            if plan.is_random {
+                // Among the same pods, the choice is that of the plan.
+                seed = probity_scenario::seed_of_turn(plan.seed, turn);
+            }
         }
-        Some(Turn { seed: plan.seed.wrapping_add(day.step.into()), plan, source, scenario })
+        Some(Turn { seed, plan, source, scenario })
     }
 
     async fn choose(&self, node: &Node) -> Result<GameDayPlan, Status> {
@@ -71,6 +76,9 @@ impl Turn {
         let new = planning::for_present_fleet(node, scenario, parameters, self.seed).await?.plan;
         if self.plan.unconfirmed_labels.is_empty() && !new.unconfirmed_labels.is_empty() {
             return Err(Status::failed_precondition(new.unconfirmed_labels));
+        }
+        if self.plan.unread_services.is_empty() && !new.unread_services.is_empty() {
+            return Err(Status::failed_precondition(new.unread_services));
         }
         Ok(new)
     }

@@ -7,7 +7,7 @@ use tonic::{Request, Status};
 
 use super::service::OperatorService;
 use crate::auth::Admitted;
-use crate::game_days::planning;
+use crate::game_days::planning::{self, Seed};
 
 const OWNER_BYTES_MAX: usize = 512;
 
@@ -35,17 +35,24 @@ impl OperatorService {
             &asked.namespace,
             &asked.scenario,
             asked.parameters,
-            asked.seed,
+            if asked.renews_seed { Seed::NewOr(asked.seed) } else { Seed::Given(asked.seed) },
         )
         .await?;
+        let fingerprint = planning::fingerprint(&plan);
         if asked.dry_run {
-            return Ok(StartGameDayReply { name: String::new(), plan_json, ..Default::default() });
+            return Ok(StartGameDayReply { plan_json, fingerprint, ..Default::default() });
         }
         if asked.needs_confirmed_labels && !plan.unconfirmed_labels.is_empty() {
             let why = &plan.unconfirmed_labels;
             return Err(Status::failed_precondition(format!(
                 "the labels of the pods are no longer confirmed: {why}; try again"
             )));
+        }
+        if !asked.confirmed.is_empty() && asked.confirmed != fingerprint {
+            return Err(Status::failed_precondition(
+                "the scenario or its targets have changed since you confirmed the plan, so nothing \
+                 has started: try again",
+            ));
         }
         let op = Op::StartGameDay(StartGameDay {
             plan: Some(GameDayPlan { owner: checked_owner(asked.owner)?, ..plan }),

@@ -1,5 +1,6 @@
 //! Asks the Alertmanagers in a scenario's `alertSources` for their alerts, Prometheus for the
-//! values of its conditions, and Kubernetes for the labels of its pods. Commits the answers.
+//! values of its queries, and Kubernetes for the labels and readiness of its pods. Commits the
+//! answers.
 //!
 //! The leader asks before a game day starts, and each second while it runs. It commits unchanged
 //! answers too, because the core takes an old answer as unknown. Requests take the way of
@@ -31,6 +32,7 @@ use crate::notify::endpoints::{Endpoint, Endpoints};
 use crate::notify::http_endpoint::HttpEndpoint;
 use crate::notify::receivers::alertmanager_labels;
 use crate::pods::labels::Guard;
+use crate::pods::ready;
 
 const ASK_EVERY: Duration = Duration::from_secs(1);
 /// The time for one replica, including the lookup of its name.
@@ -93,6 +95,7 @@ enum Subject {
     Alerts(Box<Alerts>),
     Promql(PromqlCondition),
     Pods(Guard),
+    Ready(PodTargets),
 }
 
 /// The alerts that a plan names in one Alertmanager.
@@ -116,7 +119,9 @@ impl Question {
         let values = values.map(|(name, condition)| (name, Subject::Promql(condition.clone())));
         let pods = Guard::of(plan)
             .map(|guard| (probity_core::gameday::pod_labels_source(plan), Subject::Pods(guard)));
-        alerts.chain(values).chain(pods).map(|(source, about)| Question {
+        let ready = probity_core::gameday::ready_groups(plan);
+        let ready = ready.map(|(name, group)| (name, Subject::Ready(group.clone())));
+        alerts.chain(values).chain(pods).chain(ready).map(|(source, about)| Question {
             about,
             answer: ExternalAlertsRecord {
                 namespace: plan.namespace.clone(),
@@ -148,6 +153,10 @@ impl Question {
                 named.map(|listed| answer.firing = alerts.summarize(&listed, &hidden))
             }
             Subject::Pods(guard) => guard.ask(&node).await.map(|found| answer.promql = Some(found)),
+            Subject::Ready(group) => {
+                let count = ready::count(group).await.map_err(|error| error.to_string());
+                count.map(|count| answer.ready_pods = Some(count))
+            }
             Subject::Promql(condition) => {
                 let value =
                     promql_conditions::ask(&node, &clients.prometheus, namespace, condition).await;

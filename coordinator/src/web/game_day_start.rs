@@ -7,13 +7,11 @@ use probity_api::{Changed, GameDayStart, Plan};
 use probity_rpc::client::request_id;
 use probity_rpc::v1::StartGameDayRequest;
 use probity_rpc::v1::operator_server::Operator;
+use probity_scenario::DEFAULT_SEED;
 use tonic::Status;
 
 use super::change_route::{Author, Change, on_leader};
 use super::shared::Shared;
-
-/// As in `probity gameday run`.
-const SEED: u64 = 1;
 
 impl Change for GameDayStart {
     const METHOD: &str = "StartGameDay";
@@ -22,11 +20,13 @@ impl Change for GameDayStart {
 
     async fn make(self, on: &Shared, by: Author) -> Result<Changed, Status> {
         let GameDayStart { namespace, scenario, confirmation } = self;
+        let shown_seed = confirmation.split_once('-').and_then(|(seed, _)| seed.parse().ok());
         let mut asked = StartGameDayRequest {
             request_id: request_id(),
             namespace: namespace.clone(),
             scenario: scenario.clone(),
-            seed: SEED,
+            seed: shown_seed.unwrap_or(DEFAULT_SEED),
+            renews_seed: shown_seed.is_none(),
             ..StartGameDayRequest::default()
         };
         let dry = StartGameDayRequest { dry_run: true, ..asked.clone() };
@@ -45,6 +45,7 @@ impl Change for GameDayStart {
             });
         }
         asked.needs_confirmed_labels = plan.unconfirmed_labels.is_none();
+        asked.confirmed = planned.fingerprint;
         let reply = on_leader!(on.start_game_day(asked, by)).await?;
         if reply.request != 0 {
             let message = format!(
@@ -59,8 +60,11 @@ impl Change for GameDayStart {
     }
 }
 
-/// Leaves out the costs and warnings, whose numbers change with each run of a probe.
+/// Begins with the seed, so that the confirmed plan can be made again. Leaves out the costs, notes
+/// and warnings, whose numbers change with each run of a probe.
 fn fingerprint(plan: &Plan) -> String {
-    let lasting = Plan { costs: Vec::new(), warnings: Vec::new(), ..plan.clone() };
-    format!("{:08x}", crc32c::crc32c(&serde_json::to_vec(&lasting).unwrap_or_default()))
+    let lasting =
+        Plan { costs: Vec::new(), notes: Vec::new(), warnings: Vec::new(), ..plan.clone() };
+    let sum = crc32c::crc32c(&serde_json::to_vec(&lasting).unwrap_or_default());
+    format!("{}-{sum:08x}", plan.seed)
 }

@@ -81,6 +81,8 @@ pub(crate) struct Assignment {
     has_extra_run: bool,
     /// The numbers of a game day's runs that have started, and are not in a row yet.
     game_day_runs: Vec<u64>,
+    /// Whether a guard must hear of each good one, even while an earlier one hangs.
+    is_guarded: bool,
     /// The first slot whose outcome has not yet been added to a row.
     pub(crate) row_n: u64,
     /// Outcomes that cannot be added to a row yet. Each waits for earlier outcomes, or for a test
@@ -121,6 +123,7 @@ impl Assignment {
             next_n: spec.next_n,
             has_extra_run: false,
             game_day_runs: Vec::new(),
+            is_guarded: is_guarded(spec),
             row_n: spec.next_n,
             finished: BTreeMap::new(),
             row: OpenRow::default(),
@@ -146,6 +149,7 @@ impl Assignment {
         (self.schedule, self.until_us, self.thresholds_us, self.packed) =
             (schedule(&new), until_us(&new), new.thresholds_us.clone().into(), packed);
         self.is_watched = !new.game_day_trace.is_empty();
+        self.is_guarded = is_guarded(&new);
         if is_only_order { Update::OnlyOrder } else { Update::Changed(self.stored(new)) }
     }
 
@@ -310,6 +314,10 @@ impl Assignment {
     /// the prober tests its own network.
     pub(crate) fn finish(&mut self, n: u64, piece: PendingOutcome, now_us: i64) -> bool {
         let held_back = piece.held_back.is_some();
+        if self.is_guarded && n >= FIRST_GAME_DAY_N && piece.run.reason == Reason::Good {
+            let ended_us = piece.run.started_at_us.saturating_add_unsigned(piece.run.duration_us);
+            self.row.note_good_game_day_run(self.row_n, ended_us, now_us);
+        }
         if n == self.row_n && piece.is_ready(now_us) && self.finished.is_empty() {
             self.add_to_row(piece, now_us);
         } else {
@@ -379,6 +387,10 @@ impl Assignment {
 
 fn schedule(spec: &AssignmentSpec) -> Schedule {
     Schedule { interval_us: spec.interval_us.max(1), phase_us: spec.phase_us }
+}
+
+fn is_guarded(spec: &AssignmentSpec) -> bool {
+    spec.game_day_order.as_ref().is_some_and(|order| order.is_guarded)
 }
 
 fn until_us(spec: &AssignmentSpec) -> i64 {

@@ -89,6 +89,13 @@ impl OpenRow {
         open.is_urgent = true;
     }
 
+    /// Notes when a good extra run of a game day ended.
+    pub(crate) fn note_good_game_day_run(&mut self, n: u64, ended_us: i64, now_us: i64) {
+        let open = open_at(&mut self.open, n, now_us);
+        open.row.game_day_good_at_us = open.row.game_day_good_at_us.max(ended_us);
+        open.is_urgent = true;
+    }
+
     pub(crate) fn add(&mut self, n: u64, count: u64, slower_than: u32, run: RunDone, now_us: i64) {
         let good = run.reason == Reason::Good;
         let Open { row, newest_good, is_urgent, .. } = open_at(&mut self.open, n, now_us);
@@ -267,6 +274,7 @@ pub(crate) fn merge(row: &mut ReportRow, next: &ReportRow) {
     }
     row.retried += next.retried;
     row.game_day_runs.extend_from_slice(&next.game_day_runs);
+    row.game_day_good_at_us = row.game_day_good_at_us.max(next.game_day_good_at_us);
     if next.extra_run.is_some() {
         row.extra_run.clone_from(&next.extra_run);
     }
@@ -307,6 +315,7 @@ pub(crate) fn without_content(row: &ReportRow) -> ReportRow {
         look: None,
         extra_run: None,
         game_day_runs: Vec::new(),
+        game_day_good_at_us: 0,
         ..row.clone()
     }
 }

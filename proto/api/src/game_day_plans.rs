@@ -25,6 +25,9 @@ pub struct Plan {
     /// The seed that chose the targets.
     #[serde(default)]
     pub seed: u64,
+    /// Whether the scenario chooses targets at random, so that each run has a new seed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub random: bool,
     /// The time after which the game day is aborted.
     #[serde(default)]
     pub max_duration_seconds: f64,
@@ -52,6 +55,9 @@ pub struct Plan {
     /// Why Kubernetes has not confirmed the labels of the chosen pods.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unconfirmed_labels: Option<String>,
+    /// Why the Services of the pods that a step names as peers are not known.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unread_services: Option<String>,
     /// The object in Kubernetes that has asked for it, as `OPERATOR/UID`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
@@ -108,6 +114,12 @@ pub struct PlannedStep {
     pub after_seconds: f64,
     /// How long the fault lasts, or the timeout of a check.
     pub hold_seconds: f64,
+    /// With `every`: the time from the start of the previous repetition to that of this one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub every_seconds: Option<f64>,
+    /// The label that `oneOf` has chosen, such as `zone=b`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub one_of: Option<String>,
     /// The probers that inject the fault.
     pub hosts: Vec<String>,
     /// The probe that chooses the targets when the step begins. Until then, `hosts` has all that it

@@ -81,6 +81,10 @@ words! {
         Check = "check",
         /// The time from the injection until another host or pod has a role.
         Move = "move",
+        /// The time until a group has as many ready pods as before the step.
+        Ready = "ready",
+        /// The result of a query stays above or below a number.
+        Promql = "promql",
     }
 }
 
@@ -149,6 +153,8 @@ impl Measured {
         let ends = [Some(MeasuredKind::Recovery), Some(MeasuredKind::Resolution)];
         Some(if seconds == 0.0 && self.kind == Some(MeasuredKind::Outage) {
             "no outage".to_owned()
+        } else if seconds == 0.0 && self.kind == Some(MeasuredKind::Ready) {
+            "already ready".to_owned()
         } else if seconds == 0.0 && ends.contains(&self.kind) {
             "before the undo".to_owned()
         } else {

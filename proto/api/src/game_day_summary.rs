@@ -178,6 +178,7 @@ impl GameDay {
             ("load ended early", listed(load)),
             ("load failed", listed(failed)),
             ("other alerts may have gone unseen", listed(self.unread_sources.iter().cloned())),
+            ("calls through Services may have passed the fault", self.plan.unread_services.clone()),
         ];
         let mut caveats: Vec<String> =
             lists.into_iter().filter_map(|(what, all)| Some(format!("{what}: {}", all?))).collect();

@@ -36,16 +36,16 @@ fn start_request(
         namespace: api.namespace.clone(),
         scenario: args.scenario().to_owned(),
         parameters: named_values(&args.parameters)?,
-        seed: args.seed,
+        seed: args.seed.unwrap_or(probity_scenario::DEFAULT_SEED),
+        renews_seed: args.seed.is_none(),
         dry_run,
         ..StartGameDayRequest::default()
     })
 }
 
-async fn planned(api: &mut Api, args: &GameDayRunArgs) -> Result<Value, Fail> {
+async fn planned(api: &mut Api, args: &GameDayRunArgs) -> Result<StartGameDayReply, Fail> {
     let request = start_request(api, args, true)?;
-    let reply = api.call(async |mut c| c.start_game_day(request.clone()).await).await?;
-    plan_of(&reply)
+    api.call(async |mut c| c.start_game_day(request.clone()).await).await
 }
 
 fn plan_of(reply: &StartGameDayReply) -> Result<Value, Fail> {
@@ -54,7 +54,7 @@ fn plan_of(reply: &StartGameDayReply) -> Result<Value, Fail> {
 }
 
 pub(crate) async fn plan(api: &mut Api, args: GameDayRunArgs, format: Format) -> Outcome {
-    print_answer(format, &planned(api, &args).await?, plan_lines)?;
+    print_answer(format, &plan_of(&planned(api, &args).await?)?, plan_lines)?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -76,7 +76,8 @@ pub(crate) fn confirm(question: &str) -> Result<bool, Fail> {
 }
 
 pub(crate) async fn run(api: &mut Api, args: GameDayRunArgs, output: Output) -> Outcome {
-    let plan: Plan = parse(&planned(api, &args).await?)?;
+    let shown = planned(api, &args).await?;
+    let plan: Plan = parse(&plan_of(&shown)?)?;
     print_progress(output, plan_lines(&plan));
     let needs_confirmed_labels = plan.unconfirmed_labels.is_none();
     let question = match needs_confirmed_labels {
@@ -88,8 +89,13 @@ pub(crate) async fn run(api: &mut Api, args: GameDayRunArgs, output: Output) -> 
     }
     // From here on, a signal must not end the command and leave the game day running.
     let interrupts = Interrupts::listen()?;
-    let request =
-        StartGameDayRequest { needs_confirmed_labels, ..start_request(api, &args, false)? };
+    let request = StartGameDayRequest {
+        needs_confirmed_labels,
+        seed: plan.seed,
+        renews_seed: false,
+        confirmed: if args.yes { String::new() } else { shown.fingerprint },
+        ..start_request(api, &args, false)?
+    };
     let mut reply = api.call(async |mut c| c.start_game_day(request.clone()).await).await?;
     if reply.request != 0 {
         if args.detach {

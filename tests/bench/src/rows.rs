@@ -405,6 +405,7 @@ fn row(
         look: None,
         extra_run: None,
         game_day_runs: Vec::new(),
+        game_day_good_at_us: 0,
         prober: prober.to_owned(),
         spool_id: spool_id.to_owned(),
         sequence,

@@ -34,7 +34,7 @@ impl Lookup for HostFiles {
 
     fn find_processes(
         &self,
-        wanted: &str,
+        wanted: Option<&str>,
         max: usize,
         container: Option<&Container>,
     ) -> Result<Vec<Target>, String> {
@@ -42,7 +42,7 @@ impl Lookup for HostFiles {
     }
 
     fn find_cgroup(&self, wanted: &str) -> Result<Cgroup, String> {
-        cgroup::common_cgroup(&select::select(wanted, usize::MAX, None)?)
+        cgroup::common_cgroup(&select::select(Some(wanted), usize::MAX, None)?)
     }
 
     fn find_unit(&self, name: &str) -> Result<String, String> {

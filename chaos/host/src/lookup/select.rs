@@ -57,6 +57,8 @@ enum Wanted<'w> {
     Sockets(Vec<String>),
     /// Processes in this cgroup, or in a cgroup below it.
     Cgroup(&'w str),
+    /// Each process of the container.
+    All,
 }
 
 /// Whether a cgroup is the wanted one or below it. `cgroup` is the text of `/proc/PID/cgroup`.
@@ -122,21 +124,28 @@ impl<'w> Wanted<'w> {
                 !ids.is_empty() && sockets_of(pid).iter().any(|id| ids.contains(id))
             }
             Wanted::Cgroup(wanted) => is_in_cgroup(&cgroups_of(pid), wanted),
+            Wanted::All => true,
         }
     }
 }
 
 /// Finds the processes that `wanted` selects. `wanted` is a name, a pid, a listening port
-/// (`:PORT`), a pid file, a cgroup or a systemd unit.
+/// (`:PORT`), a pid file, a cgroup or a systemd unit. `None` selects a whole container.
 pub(crate) fn select(
-    wanted: &str,
+    wanted: Option<&str>,
     max: usize,
     container: Option<&Container>,
 ) -> Result<Vec<Target>, String> {
     let own_line = own_line();
-    // A port must be looked up in the network namespace of the container.
-    let meant =
-        in_network_of(container, || Ok(Wanted::parse(wanted))).map_err(|e| e.to_string())?;
+    let (meant, wanted) = match (wanted, container) {
+        // A port must be looked up in the network namespace of the container.
+        (Some(text), _) => {
+            let meant = in_network_of(container, || Ok(Wanted::parse(text)));
+            (meant.map_err(|e| e.to_string())?, text)
+        }
+        (None, Some(container)) => (Wanted::All, container.name.as_str()),
+        (None, None) => return Err("expected a process, a container or a pod".to_owned()),
+    };
     let is_inside =
         |pid: &i32| container.is_none_or(|c| c.ids.iter().any(|id| has_id(&cgroups_of(*pid), id)));
     let (mut found, mut protected) = (Vec::new(), None);
@@ -162,6 +171,7 @@ pub(crate) fn select(
         (0, Some(process)) => {
             Err(format!("{process} is protected: users and Probity need it to end the fault"))
         }
+        (0, None) if matches!(meant, Wanted::All) => Err(format!("no process runs in {wanted}")),
         (0, None) => Err(format!(
             "no process matches {wanted:?}: expected a name, an id, :PORT on which it listens, a \
              file with its id, or its cgroup or unit"
@@ -199,10 +209,10 @@ mod tests {
         while !wait_for_names() {
             std::thread::yield_now();
         }
-        let refused = select("nap-for-a-test", 1, None).expect_err("two match");
+        let refused = select(Some("nap-for-a-test"), 1, None).expect_err("two match");
         assert!(refused.starts_with("2 processes match"), "{refused}");
-        assert_eq!(select("nap-for-a-test", 2, None).map(|found| found.len()), Ok(2));
-        let one = select(&ids[0].to_string(), 1, None).expect("one");
+        assert_eq!(select(Some("nap-for-a-test"), 2, None).map(|found| found.len()), Ok(2));
+        let one = select(Some(&ids[0].to_string()), 1, None).expect("one");
         assert_eq!(one[0].process.pid, ids[0]);
         for child in &mut children {
             child.kill().expect("it runs");
@@ -235,7 +245,7 @@ mod tests {
         let mut child = std::process::Command::new("sleep").arg("60").spawn().expect("it runs");
         let file = tempfile::NamedTempFile::new().expect("a file");
         fs::write(file.path(), format!("{}\n", child.id())).expect("it is written");
-        let found = select(&file.path().display().to_string(), 1, None).expect("one process");
+        let found = select(Some(&file.path().display().to_string()), 1, None).expect("one process");
         assert_eq!(found[0].process.pid, child.id() as i32);
         child.kill().expect("it runs");
         child.wait().expect("it has ended");
@@ -245,9 +255,9 @@ mod tests {
     fn processes_that_end_faults_are_protected() {
         let own = std::process::id().to_string();
         for wanted in ["1", own.as_str()] {
-            let refused = select(wanted, 1, None).expect_err(wanted);
+            let refused = select(Some(wanted), 1, None).expect_err(wanted);
             assert!(refused.contains("is protected"), "{refused}");
         }
-        assert!(select("no-such-program", 1, None).is_err());
+        assert!(select(Some("no-such-program"), 1, None).is_err());
     }
 }

@@ -61,8 +61,8 @@ pub struct Parsed {
     pub problems: Vec<Problem>,
 }
 
+/// Without this parameter, a fault of the family `network` disturbs all peers that are not exempt.
 const TO: Parameter = required("to", "10.0.0.7:5432");
-/// With this parameter, `to` can be left out.
 const PORT: Parameter = optional("port", "");
 const SPARE: Parameter = optional("spare", "");
 const DIRECTION: Parameter = optional("direction", "both");
@@ -319,8 +319,8 @@ pub const KINDS: &[Kind] = &[
         parameters: &[PROCESS, MAX],
         scope: Scope::Container,
         undo: UndoClass::Automatic,
-        text: "stops all threads of a process, as a debugger does",
-        build: |read| Fault::Pause { processes: read.processes() },
+        text: "stops all threads of a process or of a pod, as a debugger does",
+        build: |read| Fault::Pause { processes: read.processes_or_container() },
     },
     Kind {
         name: "process.kill",

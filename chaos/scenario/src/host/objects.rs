@@ -83,9 +83,10 @@ pub trait Lookup {
     /// `only` names the one container of the pod that counts.
     fn find_pod(&self, selector: &PodSelector, only: Option<&str>) -> Result<Container, String>;
     /// Finds the matching processes, on the host or in a container. Fails if more than `max` match.
+    /// Without `wanted`, all processes of the container match.
     fn find_processes(
         &self,
-        wanted: &str,
+        wanted: Option<&str>,
         max: usize,
         container: Option<&Container>,
     ) -> Result<Vec<Target>, String>;

@@ -426,14 +426,31 @@ impl<'g> Reader<'g> {
         Fault::Fill { space, bytes }
     }
 
-    pub(crate) fn processes(&mut self) -> Vec<Target> {
-        let max = self.parsed("max", |text| match text.parse::<usize>() {
+    fn processes_max(&mut self) -> usize {
+        self.parsed("max", |text| match text.parse::<usize>() {
             Ok(max @ 1..=PROCESSES_MAX) => Ok(max),
             _ => Err(format!("invalid number {text:?}: expected 1 to {PROCESSES_MAX}")),
-        });
+        })
+    }
+
+    pub(crate) fn processes(&mut self) -> Vec<Target> {
+        let max = self.processes_max();
         let Some(wanted) = self.text("process") else { return Vec::new() };
         let container = self.container.clone();
-        self.look_up("process", |host| host.find_processes(&wanted, max, container.as_ref()))
+        self.look_up("process", |host| host.find_processes(Some(&wanted), max, container.as_ref()))
+            .unwrap_or_default()
+    }
+
+    /// Like [`Reader::processes`], but a pod or a container without `process` stands for all of its
+    /// processes.
+    pub(crate) fn processes_or_container(&mut self) -> Vec<Target> {
+        let has = |name| self.given.contains_key(name);
+        if has("process") || !has("pod") && !has("container") {
+            return self.processes();
+        }
+        let max = if has("max") { self.processes_max() } else { PROCESSES_MAX };
+        let Some(container) = self.container.clone() else { return Vec::new() };
+        self.look_up("", |host| host.find_processes(None, max, Some(&container)))
             .unwrap_or_default()
     }
 
@@ -448,7 +465,7 @@ impl<'g> Reader<'g> {
         let has_peers = self.given.contains_key("to");
         let peers = if has_ports && !has_peers {
             Vec::new()
-        } else if effect == Effect::Partition && !has_peers {
+        } else if !has_peers {
             all_peers(None)
         } else {
             self.peers()

@@ -31,7 +31,7 @@ pub use measure::lanes;
 pub(crate) use measure::{extra_runs, run_evidence};
 pub use plan::precision::hold_for_max_errors_us;
 pub use plan::{launch, preview};
-pub use readings::external::{pod_labels_source, promql_conditions};
+pub use readings::external::{pod_labels_source, promql_conditions, ready_groups};
 pub use readings::names::{probe_of_alert, unknown_alerts};
 pub use result::report::tested_ppm;
 pub(crate) use run::engine::{

@@ -358,7 +358,10 @@ fn scenario_references(scenario: &ScenarioSpec) -> Vec<(String, &'static str, St
             Some(expectation::Expect::Budget(e)) => {
                 add(format!("spec.expect[{i}].slo"), ResourceKind::Slo.name(), &e.slo)
             }
-            Some(expectation::Expect::Move(_)) | None => {}
+            Some(expectation::Expect::Promql(e)) => {
+                add(format!("spec.expect[{i}].source"), ResourceKind::DataSource.name(), &e.source)
+            }
+            Some(expectation::Expect::Move(_) | expectation::Expect::Ready(_)) | None => {}
         }
     }
     found

@@ -67,6 +67,10 @@ spec:
                       description: The game day has spent this much of the error budget.
                       nullable: true
                       type: string
+                    downFor:
+                      description: "For abortIf: a target of the probe has had no good run for this long. The probe gets extra runs, so this guard acts much sooner than a verdict. Range: 1s to 1h."
+                      nullable: true
+                      type: string
                     firing:
                       description: "With false, the condition is that the alert does not fire. Default: true."
                       nullable: true
@@ -76,7 +80,7 @@ spec:
                       nullable: true
                       type: string
                     probe:
-                      description: Name of a probe, for verdict.
+                      description: Name of a probe, for verdict or downFor.
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     promql:
@@ -246,14 +250,22 @@ spec:
                 nullable: true
                 type: string
               expect:
-                description: "Expected effects. Items: at most 100. Exactly one of alert, probe, slo, target."
+                description: "Expected effects. Items: at most 100. Exactly one of alert, probe, slo, target, promql."
                 items:
                   nullable: true
                   properties:
+                    above:
+                      description: The result of the query stays above this number.
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
                     alert:
                       description: An alert, as SLO/RULE or PROBE/RULE.
                       nullable: true
                       type: string
+                    below:
+                      description: The result of the query stays below this number.
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
                     budgetSpent:
                       description: The game day may cost at most this much of the error budget.
                       nullable: true
@@ -284,6 +296,16 @@ spec:
                       description: Name of a probe.
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
+                    promql:
+                      description: >-
+                        A query in PromQL, whose result must stay above or below a number during the
+                        step.
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
+                    readyWithin:
+                      description: "The target must have as many ready pods as before the step within this time of the undo, or of the injection if the fault is permanent. Range: 1s to 1d."
+                      nullable: true
+                      type: string
                     receiver:
                       description: For firesWithin, only this receiver counts.
                       nullable: true
@@ -300,6 +322,10 @@ spec:
                       description: Name of an SLO.
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
+                    source:
+                      description: "The name of the DataSource that runs the query. Default: prometheus."
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
                     step:
                       description: The step to which the expectation applies. By default, it applies to each step.
                       nullable: true
@@ -312,7 +338,7 @@ spec:
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     target:
-                      description: "For movesWithin: the name of an entry in targets that has whereUp."
+                      description: "The name of an entry in targets: with whereUp for movesWithin, or with pods for readyWithin."
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     verdict:
@@ -445,6 +471,10 @@ spec:
                       description: The game day has spent this much of the error budget.
                       nullable: true
                       type: string
+                    downFor:
+                      description: "For abortIf: a target of the probe has had no good run for this long. The probe gets extra runs, so this guard acts much sooner than a verdict. Range: 1s to 1h."
+                      nullable: true
+                      type: string
                     firing:
                       description: "With false, the condition is that the alert does not fire. Default: true."
                       nullable: true
@@ -454,7 +484,7 @@ spec:
                       nullable: true
                       type: string
                     probe:
-                      description: Name of a probe, for verdict.
+                      description: Name of a probe, for verdict or downFor.
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     promql:
@@ -497,12 +527,16 @@ spec:
                       description: "With `verdict: any`: the name of the dependency that the step disturbs, for the report."
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
+                    every:
+                      description: "With repeat: the time from the start of one repetition to that of the next, which does not wait for the evaluation of the previous one. Range: 2s to 1d."
+                      nullable: true
+                      type: string
                     fault:
                       description: The kind of fault, such as network.loss.
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     for:
-                      description: "How long the fault lasts: a duration or a parameter."
+                      description: "How long the fault lasts: a duration or a parameter. With every, the default is half of that time."
                       nullable: true
                       type: string
                     gate:
@@ -531,7 +565,7 @@ spec:
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
                           for:
-                            description: "How long the fault lasts: a duration or a parameter."
+                            description: "How long the fault lasts: a duration or a parameter. With every, the default is half of that time."
                             nullable: true
                             type: string
                           name:
@@ -655,6 +689,12 @@ spec:
                       description: "Allows the probes of a chosen host or pod to fail, until 1m after the undo. spec.notifications then applies to their alerts, which do not count as unexpected pages. Default: false."
                       nullable: true
                       type: boolean
+                    oneOf:
+                      description: >-
+                        A label of probers. Each run and each repetition keeps only the hosts that have
+                        one random value of it, or the pods on these hosts.
+                      nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
                     percent:
                       description: "The percentage of the selected hosts or pods that get the faults. Range: 1 to 100. Default: 100."
                       nullable: true
@@ -701,6 +741,10 @@ spec:
                           x-kubernetes-preserve-unknown-fields: true
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
+                    random:
+                      description: "With max or percent: each run and each repetition chooses its hosts or pods at random. Default: false."
+                      nullable: true
+                      type: boolean
                     selector:
                       description: Selects the probers whose hosts get the faults.
                       nullable: true

@@ -42,7 +42,11 @@ metadata: {{- include "probity.metadata" (list . "coordinator") | nindent 2 }}
 {{- include "probity.grant" (dict "root" . "purpose" "lost-state" "rules" $rules "namespace" .Release.Namespace) }}
 
 {{- if .Values.injector.enabled }}
-{{- $rules = list "{apiGroups: [''], resources: [pods], verbs: [get, list]}" $events }}
+{{- $rules = list
+  "{apiGroups: [''], resources: [pods], verbs: [get, list]}"
+  "{apiGroups: [''], resources: [services], verbs: [list]}"
+  "{apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list]}"
+  $events }}
 {{- include "probity.grant" (dict "root" . "purpose" "game-days" "rules" $rules) }}
 {{- end }}
 

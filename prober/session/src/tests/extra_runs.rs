@@ -4,7 +4,13 @@ use super::*;
 
 fn order(need: ExtraNeed, host: u64) -> Option<ExtraOrder> {
     let host = host.to_string();
-    Some(ExtraOrder { need: need as i32, due_us: 0, until_us: 1_000 * SECOND, host, every_us: 0 })
+    Some(ExtraOrder {
+        need: need as i32,
+        due_us: 0,
+        until_us: 1_000 * SECOND,
+        host,
+        ..Default::default()
+    })
 }
 
 fn start_for(queue: &mut ExtraRuns, seconds: i64) -> Vec<u64> {

@@ -175,9 +175,10 @@ pub(crate) struct GameDayRunArgs {
     /// Value of a parameter, as name=value; repeatable
     #[arg(long = "set", value_name = "NAME=VALUE")]
     pub(crate) parameters: Vec<String>,
-    /// Seed for choosing the targets; the same seed chooses the same ones
-    #[arg(long, default_value_t = 1)]
-    pub(crate) seed: u64,
+    /// Seed for choosing the targets; the same seed chooses the same ones [default: a new one if
+    /// the scenario has random or oneOf, otherwise 1]
+    #[arg(long)]
+    pub(crate) seed: Option<u64>,
     /// Start the game day without asking for confirmation; `gameday plan` ignores this flag
     #[arg(long)]
     pub(crate) yes: bool,

@@ -95,7 +95,9 @@ impl Checks {
                 };
                 (!episodes(state, &e.alert).any(was_heard)).then_some("no page arrived in time")
             }
-            Expect::Budget(_) | Expect::Move(_) => (good + bad == 0).then_some("no run was made"),
+            Expect::Budget(_) | Expect::Move(_) | Expect::Ready(_) | Expect::Promql(_) => {
+                (good + bad == 0).then_some("no run was made")
+            }
         }
     }
 }

@@ -55,7 +55,8 @@ pub(crate) fn slos(plan: &GameDayPlan) -> BTreeSet<String> {
         match &expectation.expect {
             Some(Expect::Alert(e)) => names.insert(of_alert(&e.alert)),
             Some(Expect::Budget(e)) => names.insert(e.slo.clone()),
-            Some(Expect::Verdict(_) | Expect::Move(_)) | None => false,
+            Some(Expect::Verdict(_) | Expect::Move(_) | Expect::Ready(_) | Expect::Promql(_))
+            | None => false,
         };
     }
     names.retain(|name| plan.alert_sources.iter().all(|source| source.name != *name));

@@ -131,7 +131,7 @@ impl<'a> Situation<'a> {
         let mut plan = ExtraPlan { need, pace_us, runs, ran_at_us, order: None };
         if due_us < until_us {
             let host = endpoint::rate_limit_key(self.check);
-            plan.order = Some(ExtraOrder { need, due_us, until_us, host, every_us: 0 });
+            plan.order = Some(ExtraOrder { need, due_us, until_us, host, ..Default::default() });
         }
         Some(plan)
     }

@@ -7,6 +7,7 @@ pub(super) mod own_checks;
 pub mod ramps;
 pub mod roles;
 pub(super) mod senders;
+pub(super) mod services;
 pub(super) mod undo;
 
 use probity_proto::footprint;

@@ -3,7 +3,7 @@
 use probity_proto::percent;
 use probity_proto::v1::*;
 
-use super::{pages, step_runs};
+use super::{fast_guards, pages, step_runs};
 use crate::gameday::readings;
 use crate::gameday::readings::external;
 use crate::gameday::readings::metrics::Metric;
@@ -48,9 +48,14 @@ pub(in crate::gameday) fn read(
             },
         };
     }
+    let is_fast = condition.down_for_us > 0;
+    if is_fast && let Some((holds, what)) = fast_guards::read(state, day, condition) {
+        return (Some(holds), what);
+    }
     if !probe.is_empty() {
         let now = readings::probe(state, namespace, probe);
-        let holds = now == readings::of_verdict(condition.verdict());
+        let wanted = if is_fast { Verdict::Down } else { condition.verdict() };
+        let holds = now == readings::of_verdict(wanted);
         let what = format!("probe {probe} is {}", readings::word(now));
         return ((holds || now != Reading::Unknown).then_some(holds), what);
     }

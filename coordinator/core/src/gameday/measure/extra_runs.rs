@@ -43,11 +43,20 @@ pub(in crate::gameday) fn is_able(state: &State, a: &AssignmentRecord) -> bool {
     capabilities.any(|capability| capability.available && capability.name == EXTRA_RUNS)
 }
 
+/// The probes of the guards with `downFor`.
+fn guarded(plan: &GameDayPlan) -> impl Iterator<Item = &str> {
+    plan.abort_if.iter().filter(|guard| guard.down_for_us > 0).map(|guard| guard.probe.as_str())
+}
+
+pub(in crate::gameday) fn is_guarded(day: &GameDayRecord, probe: &str) -> bool {
+    day.plan.iter().flat_map(guarded).any(|name| name == probe)
+}
+
 /// The probes that a plan would give extra runs, each with its pace.
 pub(in crate::gameday) fn paces(state: &State, plan: &GameDayPlan) -> BTreeMap<String, u64> {
     let mut paces = BTreeMap::new();
     let mut runs = 0;
-    for probe in streaks::probes(plan) {
+    for probe in BTreeSet::from_iter(streaks::probes(plan).into_iter().chain(guarded(plan))) {
         if let Some(check) = checks::records_of_probe(state, &plan.namespace, probe).next()
             && let Some(pace_us) = pace::of_game_day(check)
             && let count @ 1.. = assignments(state, &plan.namespace, probe).len()
@@ -99,6 +108,19 @@ pub(in crate::gameday) fn pace_us(day: &GameDayRecord, probe: &str) -> Option<u6
     Some(of(day)?.probes.get(probe)?.pace_us)
 }
 
+/// The present time between the runs of an assignment, scheduled or extra.
+pub(in crate::gameday) fn step_us(
+    state: &State,
+    day: &GameDayRecord,
+    probe: &str,
+    a: &AssignmentRecord,
+) -> u64 {
+    match pace_us(day, probe) {
+        Some(pace_us) if is_able(state, a) && !is_paused(day, probe) => pace_us,
+        Some(_) | None => a.interval_us,
+    }
+}
+
 fn is_paused(day: &GameDayRecord, probe: &str) -> bool {
     let allowance = of(day).and_then(|extra| extra.probes.get(probe));
     allowance
@@ -110,9 +132,10 @@ pub(crate) fn order_of(state: &State, a: &AssignmentRecord) -> Option<ExtraOrder
     let check =
         state.checks.get(&a.check).filter(|c| c.generation == a.generation && a.until_us == 0)?;
     let fastest_us = pace::of_game_day(check)?;
-    let running = state.game_days.iter().filter(|day| day.ended_at_us == 0);
-    let own = running.filter(|day| readings::namespace_of(day) == check.namespace);
+    let running = Vec::from_iter(state.game_days.iter().filter(|day| day.ended_at_us == 0));
+    let own = running.iter().filter(|day| readings::namespace_of(day) == check.namespace);
     let own = own.filter(|day| !is_paused(day, &check.probe));
+    let is_guarded = own.clone().any(|day| is_guarded(day, &check.probe));
     let wanted = own.filter_map(|day| Some((pace_us(day, &check.probe)?, of(day)?.until_us)));
     let (pace_us, until_us) = wanted.min()?;
     let every_us = pace_us.max(fastest_us);
@@ -123,6 +146,7 @@ pub(crate) fn order_of(state: &State, a: &AssignmentRecord) -> Option<ExtraOrder
         due_us: turn_us as i64,
         until_us,
         every_us,
+        is_guarded,
         host: endpoint::rate_limit_key(check),
     })
 }

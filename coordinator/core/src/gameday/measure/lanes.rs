@@ -49,7 +49,14 @@ pub(crate) fn open(state: &mut State, plan: &GameDayPlan, probes: impl Iterator<
 fn expected_alerts(plan: &GameDayPlan) -> impl Iterator<Item = &str> {
     let alerts = plan.expect.iter().filter_map(|expectation| match &expectation.expect {
         Some(Expect::Alert(expected)) => Some(expected.alert.as_str()),
-        Some(Expect::Verdict(_) | Expect::Budget(_) | Expect::Move(_)) | None => None,
+        Some(
+            Expect::Verdict(_)
+            | Expect::Budget(_)
+            | Expect::Move(_)
+            | Expect::Ready(_)
+            | Expect::Promql(_),
+        )
+        | None => None,
     });
     alerts.take(LANES_MAX)
 }

@@ -197,7 +197,12 @@ impl Observer<'_> {
             match &expectation.expect {
                 Some(Expect::Verdict(e)) if e.probe == probe => {}
                 Some(
-                    Expect::Verdict(_) | Expect::Alert(_) | Expect::Budget(_) | Expect::Move(_),
+                    Expect::Verdict(_)
+                    | Expect::Alert(_)
+                    | Expect::Budget(_)
+                    | Expect::Move(_)
+                    | Expect::Ready(_)
+                    | Expect::Promql(_),
                 )
                 | None => continue,
             }
@@ -236,7 +241,14 @@ impl Observer<'_> {
         let pairs = self.plan.expect.iter().zip(&mut self.day.progress);
         pairs.filter_map(move |(expectation, progress)| match &expectation.expect {
             Some(Expect::Alert(e)) if e.alert == alert => Some((e, progress)),
-            Some(Expect::Alert(_) | Expect::Verdict(_) | Expect::Budget(_) | Expect::Move(_))
+            Some(
+                Expect::Alert(_)
+                | Expect::Verdict(_)
+                | Expect::Budget(_)
+                | Expect::Move(_)
+                | Expect::Ready(_)
+                | Expect::Promql(_),
+            )
             | None => None,
         })
     }

@@ -178,7 +178,14 @@ fn page(
     let records = named(state, namespace, alert);
     let expects = |e: &Expectation| match &e.expect {
         Some(Expect::Alert(e)) => e.alert == alert && !e.never,
-        Some(Expect::Verdict(_) | Expect::Budget(_) | Expect::Move(_)) | None => false,
+        Some(
+            Expect::Verdict(_)
+            | Expect::Budget(_)
+            | Expect::Move(_)
+            | Expect::Ready(_)
+            | Expect::Promql(_),
+        )
+        | None => false,
     };
     let is_explained =
         episodes().any(|e| e.rehearsal.is_some() || rehearsals::explains(state, day, e));

@@ -5,8 +5,8 @@ use probity_proto::reason::{self, Class};
 use probity_proto::slots;
 use probity_proto::v1::*;
 
-use super::{extra_runs, lanes, older_stores, responses, step_runs, streaks};
-use crate::checks::assign::SlotSpan;
+use super::{extra_runs, fast_guards, lanes, older_stores, responses, step_runs, streaks};
+use crate::checks::assign::{self, SlotSpan};
 use crate::checks::verdict;
 use crate::checks::zones::learning;
 use crate::gameday::clocks;
@@ -41,6 +41,8 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>, row: Option<&Repo
         if state.game_days.get(&key).is_some_and(|day| is_counted(day, name.probe)) {
             step_runs::add(state, &key, name.probe, span);
         }
+        let (a, class) = (span.assignment, span.reason.class());
+        fast_guards::add_run(state, &key, name.probe, a, class, last_end_us(span, row));
         if let Some(row) = row {
             responses::add(state, &key, name.probe, span, row);
         }
@@ -50,6 +52,13 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>, row: Option<&Repo
             older_stores::streaks::add(day, name.probe, span);
         }
     }
+}
+
+/// About when the last run of a span ended.
+fn last_end_us(span: &SlotSpan<'_>, row: Option<&ReportRow>) -> i64 {
+    let end_n = span.first_n + span.count;
+    let ended_us = assign::ended_at(span.assignment, row, end_n.saturating_sub(1), end_n);
+    ended_us.saturating_add_unsigned(row.map_or(0, |row| row.clock_error_us))
 }
 
 fn is_counted(day: &GameDayRecord, probe: &str) -> bool {
@@ -94,12 +103,21 @@ fn add_planned(
 
 /// Adds the extra runs that game days have ordered.
 pub(crate) fn on_extra_runs(state: &mut State, a: &AssignmentRecord, row: &ReportRow) {
-    if row.game_day_runs.is_empty() || !verdict::is_witness(state, &a.prober) {
+    let is_empty = row.game_day_runs.is_empty() && row.game_day_good_at_us == 0;
+    if is_empty || !verdict::is_witness(state, &a.prober) {
         return;
     }
     let Some(name) = CheckName::parse(&a.check) else { return };
     for key in watching(state, &name) {
+        let late = |at_us: i64| at_us.saturating_add_unsigned(row.clock_error_us);
+        if row.game_day_good_at_us != 0 {
+            let ended_us = late(row.game_day_good_at_us);
+            fast_guards::add_run(state, &key, name.probe, a, Class::Good, ended_us);
+        }
         for run in &row.game_day_runs {
+            let class = reason::from_number(run.reason).class();
+            let ended_us = late(run.started_at_us.saturating_add_unsigned(run.duration_us));
+            fast_guards::add_run(state, &key, name.probe, a, class, ended_us);
             add_extra(state, &key, name.probe, a, run, row.clock_error_us);
         }
         extra_runs::give_up_harmful(state, &key);

@@ -27,7 +27,7 @@ pub(in crate::gameday) fn subject_of<'a>(
     Some(match expectation.expect.as_ref()? {
         Expect::Verdict(e) => e.probe.as_str().into(),
         Expect::Alert(e) => e.alert.as_str().into(),
-        Expect::Move(_) => return None,
+        Expect::Move(_) | Expect::Ready(_) | Expect::Promql(_) => return None,
         Expect::Budget(e) => match slo::find(state, namespace, &e.slo)?.1.probe.as_str() {
             "" => metrics::subject(&e.slo).into(),
             probe => probe.into(),

@@ -27,7 +27,12 @@ pub(in crate::gameday) fn expected(
 ) -> impl Iterator<Item = &VerdictExpectation> {
     plan.expect.iter().filter_map(|expectation| match expectation.expect.as_ref()? {
         Expect::Verdict(e) if !e.explores => Some(e),
-        Expect::Verdict(_) | Expect::Alert(_) | Expect::Budget(_) | Expect::Move(_) => None,
+        Expect::Verdict(_)
+        | Expect::Alert(_)
+        | Expect::Budget(_)
+        | Expect::Move(_)
+        | Expect::Ready(_)
+        | Expect::Promql(_) => None,
     })
 }
 

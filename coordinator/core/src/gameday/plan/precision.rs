@@ -64,7 +64,11 @@ pub(in crate::gameday) fn warning(
                 steps.iter().flat_map(|step| &step.role).find(|role| role.group == e.target)?;
             return of_limit(&role.probe, step_us(state, plan, &role.probe)?, e.within_us);
         }
-        Expect::Verdict(_) | Expect::Alert(_) | Expect::Budget(_) => return None,
+        Expect::Verdict(_)
+        | Expect::Alert(_)
+        | Expect::Budget(_)
+        | Expect::Ready(_)
+        | Expect::Promql(_) => return None,
     };
     let probe = &e.probe;
     let step_us = step_us(state, plan, probe)?.max(1);

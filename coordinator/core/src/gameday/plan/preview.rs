@@ -8,13 +8,13 @@ use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
 use probity_proto::{footprint, percent};
 
-use super::precision;
+use super::{guard_delays, precision};
 use crate::alerting::conditions::watched;
 use crate::alerting::forecast::reach;
 use crate::checks::zones::excuses::covers_host;
 use crate::checks::{self, assign, verdict};
 use crate::gameday::clocks;
-use crate::gameday::faults::{own_checks, roles};
+use crate::gameday::faults::{own_checks, roles, services};
 use crate::gameday::measure::{conditions, unnamed_alerts};
 use crate::gameday::readings::{external, metrics};
 use crate::gameday::result::{judge, report};
@@ -82,6 +82,10 @@ fn lasts_us(steps: &[PlannedStep]) -> u64 {
 /// What a plan does besides its faults.
 pub fn notes(state: &State, plan: &GameDayPlan) -> Vec<String> {
     let mut found = precision::notes(state, plan);
+    found.extend(guard_delays::notes(state, plan));
+    if plan.is_random {
+        found.push(format!("seed {0}: --seed {0} repeats this random choice", plan.seed));
+    }
     found.extend(own_checks::notes(state, plan));
     found.extend(unnamed_alerts::notes(plan));
     let turns = plan.steps.iter().filter(|step| step.awaits_pods);
@@ -98,6 +102,7 @@ pub fn warnings(state: &State, plan: &GameDayPlan) -> Vec<String> {
     found.extend(of_roles(state, plan));
     found.extend(of_probers_inside(state, plan));
     found.extend(of_meanings(plan));
+    found.extend(services::warnings(plan));
     found.extend(own_checks::warnings(state, plan));
     found.extend(unnamed_alerts::warnings(state, plan));
     let has_check = plan.steps.iter().any(|step| !step.helpers.is_empty());
@@ -260,7 +265,12 @@ fn of_present(state: &State, plan: &GameDayPlan) -> Vec<String> {
     }
     let forbidden = plan.expect.iter().filter_map(|e| match e.expect.as_ref()? {
         Expect::Alert(e) if e.never => Some(&e.alert),
-        Expect::Alert(_) | Expect::Verdict(_) | Expect::Budget(_) | Expect::Move(_) => None,
+        Expect::Alert(_)
+        | Expect::Verdict(_)
+        | Expect::Budget(_)
+        | Expect::Move(_)
+        | Expect::Ready(_)
+        | Expect::Promql(_) => None,
     });
     let alerts = plan.steady_state.iter().chain(&plan.abort_if).map(|c| &c.alert).chain(forbidden);
     found.extend(alerts.filter_map(|alert| external::doubt_about_name(state, &day, alert)));
@@ -312,7 +322,14 @@ fn of_step(
             compare("the fault lasts", outage_us, &need, fires_us);
             compare("firesWithin is", e.fires_within_us, &need, fires_us);
         }
-        Some(Expect::Verdict(_) | Expect::Alert(_) | Expect::Budget(_) | Expect::Move(_))
+        Some(
+            Expect::Verdict(_)
+            | Expect::Alert(_)
+            | Expect::Budget(_)
+            | Expect::Move(_)
+            | Expect::Ready(_)
+            | Expect::Promql(_),
+        )
         | None => {
             let shortest_us = steps.iter().map(|step| step.hold_us).min().unwrap_or(0);
             let need = format!("it may meet no run: {probe} runs every");
@@ -330,7 +347,14 @@ fn of_budgets(state: &State, plan: &GameDayPlan) -> Vec<String> {
         plan.abort_if.iter().filter_map(|c| Some(("abortIf", &c.slo, c.budget_spent_ppm?)));
     let expected = plan.expect.iter().filter_map(|expectation| match &expectation.expect {
         Some(Expect::Budget(e)) => Some(("expect", &e.slo, e.at_most_ppm)),
-        Some(Expect::Alert(_) | Expect::Verdict(_) | Expect::Move(_)) | None => None,
+        Some(
+            Expect::Alert(_)
+            | Expect::Verdict(_)
+            | Expect::Move(_)
+            | Expect::Ready(_)
+            | Expect::Promql(_),
+        )
+        | None => None,
     });
     let costs = costs(state, plan);
     // Its faults end long before their time.

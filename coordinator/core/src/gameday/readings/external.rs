@@ -1,10 +1,11 @@
 //! Reads the alerts of other systems, which a scenario names as `SOURCE/NAME`, and the values of
-//! its PromQL conditions.
+//! its queries: those in PromQL, and the numbers of ready pods.
 //!
 //! The leader asks each source, and commits its answer (`external_answers.rs`). Without a recent
 //! answer, an alert is unknown (rule R15).
 
 use probity_proto::footprint;
+use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
 
 use crate::shortening::shortened;
@@ -68,7 +69,50 @@ pub(in crate::gameday) fn no_data(state: &State, day: &GameDayRecord, alert: &st
 /// The PromQL conditions of a plan, each with the name under which its answer is stored.
 pub fn promql_conditions(plan: &GameDayPlan) -> impl Iterator<Item = (String, &PromqlCondition)> {
     let all = plan.steady_state.iter().chain(&plan.abort_if).filter_map(|c| c.promql.as_ref());
-    all.enumerate().map(|(i, promql)| (format!("promql:{i}"), promql))
+    let expected = plan.expect.iter().filter_map(|expectation| {
+        let Some(Expect::Promql(promql)) = &expectation.expect else { return None };
+        Some(promql)
+    });
+    all.chain(expected).enumerate().map(|(i, promql)| (format!("promql:{i}"), promql))
+}
+
+/// The groups of `readyWithin`, each with the name under which its answer is stored. A parameter
+/// can change a group, so an answer for another game day does not count.
+pub fn ready_groups(plan: &GameDayPlan) -> impl Iterator<Item = (String, &PodTargets)> {
+    plan.expect.iter().enumerate().filter_map(|(i, expectation)| {
+        let Some(Expect::Ready(ready)) = &expectation.expect else { return None };
+        Some((format!("ready:{}:{i}", plan.name), ready.pods.as_ref()?))
+    })
+}
+
+/// The result of a query, with the log time at which the leader reported it.
+pub(in crate::gameday) enum QueryResult<'a> {
+    ReadyPods(i64, u32),
+    Promql(i64, &'a PromqlAnswer),
+    /// Why there is no recent result.
+    Missing(&'a str),
+}
+
+/// The latest result for an expectation. `None` if it has neither `readyWithin` nor `promql`.
+pub(in crate::gameday) fn query_result<'a>(
+    state: &'a State,
+    plan: &GameDayPlan,
+    expectation: &Expectation,
+) -> Option<QueryResult<'a>> {
+    let name = match expectation.expect.as_ref()? {
+        Expect::Ready(e) => ready_groups(plan).find(|(_, own)| e.pods.as_ref() == Some(own))?.0,
+        Expect::Promql(e) => promql_conditions(plan).find(|(_, own)| *own == e)?.0,
+        Expect::Alert(_) | Expect::Verdict(_) | Expect::Budget(_) | Expect::Move(_) => return None,
+    };
+    let is_fresh = |answer: &&ExternalAlertsRecord| state.now() - answer.read_at_us <= FRESH_US;
+    let Some(answer) = record(state, plan, &name).filter(is_fresh) else {
+        return Some(QueryResult::Missing("no leader has asked its source recently"));
+    };
+    Some(match (answer.ready_pods, &answer.promql) {
+        (Some(count), _) => QueryResult::ReadyPods(answer.read_at_us, count),
+        (None, Some(value)) => QueryResult::Promql(answer.read_at_us, value),
+        (None, None) => QueryResult::Missing(&answer.error),
+    })
 }
 
 /// Returns whether a PromQL condition holds, and a text with its value or with why it is unknown.

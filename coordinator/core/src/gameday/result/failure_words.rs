@@ -40,6 +40,11 @@ fn describe(m: &Measured) -> String {
         MeasuredKind::Recovery => format!("{subject} did not recover within {within}"),
         MeasuredKind::Resolution => format!("{subject} did not resolve within {within}"),
         MeasuredKind::Move => format!("{subject} did not move within {within}"),
+        MeasuredKind::Ready if text.is_empty() => {
+            format!("the pods of {subject} were not ready within {within}")
+        }
+        MeasuredKind::Ready => format!("only {text} pods of {subject} were ready after {within}"),
+        MeasuredKind::Promql => format!("{subject} was {text} (expected {limit})"),
         MeasuredKind::NeverFires => format!("{subject} fired"),
         MeasuredKind::Budget => format!("{subject} spent {text} of its budget (limit {limit})"),
         MeasuredKind::SteadyState => format!("not steady at the end: {note}"),

@@ -115,6 +115,9 @@ pub(crate) fn result(
     if !failed.is_empty() {
         return (GameDayResult::Failed, failed.join("; "));
     }
+    if let Some(bypass) = faults::services::bypasses(plan).pop_first() {
+        return (GameDayResult::Inconclusive, bypass);
+    }
     if let Some(crash) = helpers::load_crash(state, plan) {
         return (GameDayResult::Inconclusive, crash);
     }

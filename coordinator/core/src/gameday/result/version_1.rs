@@ -28,7 +28,9 @@ pub(crate) fn settle_by(day: &GameDayRecord, plan: &GameDayPlan) -> i64 {
     let within = |e: &Expectation| match &e.expect {
         Some(Expect::Alert(e)) => e.resolves_within_us.max(e.fires_within_us),
         Some(Expect::Verdict(e)) => e.recovers_within_us,
-        Some(Expect::Budget(_) | Expect::Move(_)) | None => 0,
+        Some(Expect::Budget(_) | Expect::Move(_) | Expect::Ready(_) | Expect::Promql(_)) | None => {
+            0
+        }
     };
     day.undone_at_us + plan.expect.iter().map(within).max().unwrap_or(0) as i64
 }
@@ -62,7 +64,9 @@ pub(crate) fn settled(state: &State, day: &GameDayRecord, plan: &GameDayPlan, no
                 && (e.recovers_within_us == 0 || recovered());
             happened || too_late(p.fired_at_us, e.within_us)
         }
-        Some(Expect::Budget(_) | Expect::Move(_)) | None => true,
+        Some(Expect::Budget(_) | Expect::Move(_) | Expect::Ready(_) | Expect::Promql(_)) | None => {
+            true
+        }
     };
     plan.expect.iter().zip(&day.progress).all(|(e, p)| decided(e, p))
         || now >= day.deadline_us + MARGIN_US
@@ -120,7 +124,7 @@ pub(in crate::gameday) fn measure(
                 });
                 lines.push((5, Some(line.unwrap_or_default())));
             }
-            Some(Expect::Move(_)) | None => {}
+            Some(Expect::Move(_) | Expect::Ready(_) | Expect::Promql(_)) | None => {}
         }
     }
     lines.sort_by_key(|(place, _)| *place);

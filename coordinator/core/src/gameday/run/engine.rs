@@ -12,7 +12,9 @@ use super::{
 use crate::alerting::conditions::watched;
 use crate::gameday::faults::{commands, helpers, undo};
 use crate::gameday::measure::observe::observe;
-use crate::gameday::measure::{conditions, down_time, extra_runs, lanes, rate_limits, responses};
+use crate::gameday::measure::{
+    conditions, down_time, extra_runs, fast_guards, lanes, queries, rate_limits, responses,
+};
 use crate::gameday::result::{judge, report, version_1};
 use crate::gameday::timeline::{self, Event, note};
 use crate::gameday::{
@@ -221,6 +223,7 @@ fn advance_one(state: &mut State, day: &mut GameDayRecord) {
         let deadline_us = judge::deadline_us(state, day, &plan);
         rate_limits::advance(state, day, &plan, deadline_us);
         extra_runs::update_orders(state, day);
+        queries::record(state, day, &plan);
     }
     if let Some(reason) = reason_to_abort(state, day, &plan) {
         undo::abort(state, day, &reason);
@@ -336,6 +339,9 @@ fn end(state: &mut State, day: &mut GameDayRecord, result: GameDayResult, reason
     day.ended_at_us = state.now();
     state.index.add_game_day(day);
     report::close(state, day);
+    if let Some(evidence) = &mut day.evidence {
+        evidence.guarded.clear();
+    }
     extra_runs::update_orders(state, day);
     failure_ticket::update(state, day);
     sick_probers::open_deferred_tickets(state, day);
@@ -365,7 +371,8 @@ pub(crate) fn next_deadline(state: &State) -> Option<i64> {
             // Wake up at least once a second, to evaluate the conditions.
             let wanted = if d.deadline_us > now { d.deadline_us } else { now + 1_000_000 };
             let longest = if longest > now { longest } else { wanted };
-            wanted.min(longest).min(now + 1_000_000)
+            let guarded = fast_guards::deadline_us(state, d).unwrap_or(wanted);
+            wanted.min(longest).min(guarded).min(now + 1_000_000)
         })
         .min()
 }

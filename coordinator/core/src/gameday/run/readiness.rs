@@ -8,7 +8,7 @@ use super::turns;
 use crate::alerting::alerts::named::named;
 use crate::checks::prober_state;
 use crate::gameday::faults::{roles, undo};
-use crate::gameday::measure::{conditions, extra_runs, sightings};
+use crate::gameday::measure::{conditions, extra_runs, queries, sightings};
 use crate::gameday::readings::external;
 use crate::gameday::result::judge;
 use crate::gameday::timeline::{self, Event};
@@ -75,7 +75,8 @@ fn await_step(
     find_obstacle: impl Fn(&State, &GameDayRecord) -> Option<Obstacle>,
 ) -> bool {
     let now = state.now();
-    let found = if judge::is_settled(state, day, plan) {
+    let is_paced = plan.steps.get(day.step as usize).is_some_and(|step| step.every_us > 0);
+    let found = if is_paced || judge::is_settled(state, day, plan) {
         find_obstacle(state, day)
     } else {
         let what = "the previous step is still being measured".to_owned();
@@ -129,7 +130,10 @@ pub(in crate::gameday) fn obstacle(
         patience_us: judge::patience_us(state, day, plan),
     });
     let expected = plan.expect.iter().filter(|e| clocks::select(plan, &round, &e.step).is_some());
-    let expected = expected.filter_map(|e| of_expectation(state, day, plan, e));
+    let expected = expected.filter_map(|e| match queries::obstacle(state, plan, &round, e) {
+        Some(what) => Some(Obstacle { what, patience_us: judge::patience_us(state, day, plan) }),
+        None => of_expectation(state, day, plan, e),
+    });
     let explored = crate::gameday::measure::explore::obstacle(state, plan)
         .map(|what| Obstacle { what, patience_us: judge::patience_us(state, day, plan) });
     let steps = &plan.steps[round.clone()];

@@ -91,9 +91,14 @@ pub(in crate::gameday) fn advance(state: &mut State, day: &mut GameDayRecord, pl
         return;
     }
     let round = &plan.steps[clocks::round_at(plan, day.step as usize)];
+    let paced_us = turns::paced_start_us(state, day, plan).unwrap_or(now);
     let began_us = match clocks::ordered_at_us(state, round) {
         Some(at_us) => at_us,
         None if now < day.deadline_us => return,
+        None if now < paced_us => {
+            day.deadline_us = paced_us;
+            return;
+        }
         None if !first.gate.is_empty() => return ask(day, plan, first, now),
         None if day.evidence.is_none() => now,
         None if explore::is_needless(day, plan) => return begin_next_round(day, now),
@@ -103,6 +108,7 @@ pub(in crate::gameday) fn advance(state: &mut State, day: &mut GameDayRecord, pl
                 return;
             }
             day.first_bad_seen.clear();
+            turns::note_delay(day, first, now, paced_us);
             now
         }
         None => return,

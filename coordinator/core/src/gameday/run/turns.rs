@@ -1,4 +1,5 @@
-//! Gives each later turn of a repeated step new pods, because those of the plan may be gone.
+//! Paces the later turns of a repeated step, and gives them new pods, because those of the plan may
+//! be gone.
 //!
 //! Only the leader knows the pods. While a turn waits, the leader plans that step again and commits
 //! the answer. The turn takes at most as many pods as the plan that a person has seen.
@@ -6,6 +7,7 @@
 //! A turn waits up to about `maxDuration` for a matching pod, and cannot begin if the scenario has
 //! changed since the plan.
 
+use probity_proto::times::measured;
 use probity_proto::v1::*;
 
 use crate::gameday::clocks;
@@ -17,6 +19,44 @@ use crate::state::facts::Moment;
 
 /// An older answer may list pods that have ended since.
 const FRESH_US: i64 = 3_000_000;
+/// The leader looks once a second, so it chooses the pods of a paced turn this long before.
+const LEAD_US: i64 = 2_000_000;
+/// The timeline notes a paced turn that begins later than this.
+const LATE_US: i64 = 2_000_000;
+
+/// When the current turn should begin, if its step has `every`.
+pub(in crate::gameday) fn paced_start_us(
+    state: &State,
+    day: &GameDayRecord,
+    plan: &GameDayPlan,
+) -> Option<i64> {
+    let first = day.step as usize;
+    let step = plan.steps.get(first).filter(|step| step.every_us > 0)?;
+    let previous = clocks::rounds(plan).find(|round| round.end == first)?;
+    Some(
+        clocks::ordered_at_us(state, &plan.steps[previous])?.saturating_add_unsigned(step.every_us),
+    )
+}
+
+pub(in crate::gameday) fn note_delay(
+    day: &mut GameDayRecord,
+    step: &PlannedStep,
+    now: i64,
+    due_us: i64,
+) {
+    if now - due_us > LATE_US {
+        let delay = measured((now - due_us) as f64 / 1e6);
+        let detail = format!("{} begins {delay} late", clocks::round_name(step));
+        note(day, now, Event::Waiting, Moment::exact(now), detail);
+    }
+}
+
+/// Whether the current turn waits, or is about to begin at its pace.
+pub fn needs_pods(day: &GameDayRecord, now: i64) -> bool {
+    let step = day.plan.as_ref().and_then(|plan| plan.steps.get(day.step as usize));
+    day.waiting_since_us != 0
+        || step.is_some_and(|step| step.every_us > 0) && now + LEAD_US >= day.deadline_us
+}
 
 /// The name under which the answer for the current turn is stored, if that turn awaits its pods.
 pub fn source(day: &GameDayRecord) -> Option<String> {
@@ -74,6 +114,8 @@ pub(in crate::gameday) fn adopt(state: &State, day: &mut GameDayRecord, old: &Ga
         if !std::mem::take(&mut step.awaits_pods) {
             continue;
         }
+        step.one_of.clone_from(&new.one_of);
+        step.bypassing_services.clone_from(&new.bypassing_services);
         step.faults.truncate(new.faults.len());
         step.shortfalls.clone_from(&new.shortfalls);
         for (fault, new) in step.faults.iter_mut().zip(&new.faults) {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use probity_api::{Fate, Impact};
 use probity_proto::percent;
-use probity_proto::units::{MINUTE_US, format_duration};
+use probity_proto::units::{MINUTE_US, SECOND_US, format_duration};
 use serde_json::{Value, json};
 
 use super::dependencies::Dependency;
@@ -19,6 +19,8 @@ pub(super) const OWN: &str = "probity/explore";
 /// More pods or hosts of one service would show the same connections.
 const WATCHED_MAX: u32 = 10;
 const STEPS_MAX: usize = 100;
+/// A probe that must survive each step may be down for this long, on top of the longest delay.
+const DOWN_FOR_US: u64 = 15 * SECOND_US;
 const TARGET: &str = "service";
 
 /// Makes a valid part of a name.
@@ -161,6 +163,18 @@ impl Exploration<'_> {
         let mut guards = vec![json!({"page": "unexpected"})];
         guards
             .extend(self.service.slos.iter().map(|slo| json!({"slo": slo, "budgetSpent": spent})));
+        let delay_us = self.args.delays.iter().max().copied().unwrap_or(0);
+        let down_for = format_duration(DOWN_FOR_US.saturating_add(delay_us));
+        for Watched { name, .. } in &self.service.probes {
+            let survives = |step: &Value| {
+                impacts
+                    .iter()
+                    .any(|i| i.probe == *name && step["name"] == i.step && has_survived(i))
+            };
+            if !impacts.is_empty() && steps.iter().all(survives) {
+                guards.push(json!({"probe": name, "downFor": down_for}));
+            }
+        }
         let longest_us =
             self.hold_us().saturating_add(MINUTE_US).saturating_mul(steps.len() as u64);
         Ok(json!({

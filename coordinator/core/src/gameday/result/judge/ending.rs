@@ -79,7 +79,12 @@ fn implied(day: &GameDayRecord, plan: &GameDayPlan, began_us: i64) -> Vec<Condit
             footprint::external(&plan.alert_sources, &e.alert)?;
             Some(Condition { alert: e.alert.clone(), not_firing: true, ..Condition::default() })
         }
-        Expect::Alert(_) | Expect::Verdict(_) | Expect::Budget(_) | Expect::Move(_) => None,
+        Expect::Alert(_)
+        | Expect::Verdict(_)
+        | Expect::Budget(_)
+        | Expect::Move(_)
+        | Expect::Ready(_)
+        | Expect::Promql(_) => None,
     };
     let probes = day.accounts.iter().map(|account| &account.probe);
     let up = probes.filter(|probe| sightings::reading_at(day, probe, began_us) == Reading::Good);

@@ -10,6 +10,7 @@ mod explored;
 mod failover;
 mod moved;
 mod older_stores;
+mod queried;
 mod receivers;
 mod recovery;
 mod rehearsed;
@@ -45,7 +46,9 @@ pub(in crate::gameday) fn expects_outage(expectation: &Expectation) -> bool {
         Some(Expect::Verdict(e)) => {
             e.recovers_within_us > 0 || e.within_us > 0 && e.verdict() == Verdict::Down
         }
-        Some(Expect::Budget(_) | Expect::Move(_)) | None => false,
+        Some(Expect::Budget(_) | Expect::Move(_) | Expect::Ready(_) | Expect::Promql(_)) | None => {
+            false
+        }
     }
 }
 
@@ -91,7 +94,8 @@ fn wait_us(
         }
         Some(Expect::Verdict(e)) => e.within_us.max(e.recovers_within_us),
         Some(Expect::Move(e)) => e.within_us + patience_us(state, day, plan) as u64,
-        Some(Expect::Budget(_)) | None => 0,
+        Some(Expect::Ready(e)) => e.within_us + patience_us(state, day, plan) as u64,
+        Some(Expect::Budget(_) | Expect::Promql(_)) | None => 0,
     };
     let own = plan.expect.iter().filter(|e| clocks::select(plan, &last.entries, &e.step).is_some());
     own.map(|e| limit_us(e) as i64).fold(patience_us(state, day, plan), i64::max)
@@ -224,6 +228,12 @@ fn of_expectation(
             }
         }
         Some(Expect::Move(e)) => lines.extend(cases.iter().flat_map(|c| moved::lines(c, e))),
+        Some(Expect::Ready(e)) => {
+            lines.extend(cases.iter().flat_map(|c| queried::ready(c, expectation, e.within_us)))
+        }
+        Some(Expect::Promql(e)) => {
+            lines.extend(cases.iter().map(|case| queried::promql(case, expectation, e)))
+        }
         Some(Expect::Budget(e)) => lines.extend(steady::budget(&cases, e)),
         Some(Expect::Verdict(e)) if e.within_us == 0 && e.recovers_within_us == 0 => {
             match (e.verdict(), cases.last()) {

@@ -41,7 +41,7 @@ pub(super) fn lines(case: &Case<'_>, expect: &Expect) -> Vec<Line> {
             }
             (MeasuredKind::Resolution, "resolved after undo", e.resolves_within_us)
         }
-        Expect::Budget(_) | Expect::Move(_) => return lines,
+        Expect::Budget(_) | Expect::Move(_) | Expect::Ready(_) | Expect::Promql(_) => return lines,
     };
     if recovery_us > 0 {
         let member = relieving_member(case);
