@@ -160,10 +160,14 @@ step_account() {
     say "no alert has fired; runs: $(probity status -o json </dev/null | jq -c .runs)"
 }
 
-step_game_day() {
+enable_injector() {
     kubectl label --overwrite namespace probity pod-security.kubernetes.io/enforce=privileged
     upgrade --wait --set injector.enabled=true,certificateLifetime=30d
     await "each node has a prober" shows '.probers.alive == 4' status
+}
+
+step_game_day() {
+    enable_injector
     probity apply -f - <<'END'
 apiVersion: probity/v1
 kind: Scenario

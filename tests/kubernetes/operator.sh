@@ -77,7 +77,7 @@ test_guides() {
     object Probe pod "{target: 'http://$(team get pods -l app=web -o json | jq -r "$pod"):8080/', interval: 2s, timeout: 1s}" |
         team apply -f -
     expect_condition probe/pod Up True
-    example game-day.yaml | sed 's/probe: web/probe: pod/; s/for: 1m/for: 10s/; s/release-42/last-pod/' | team apply -f -
+    example game-day.yaml | sed 's/probe: web/probe: pod/; s/for: 1m/for: 10s/; s/release-42/last-pod/; /abortIf/d' | team apply -f -
     expect_condition gameday/last-pod Passed 'False Failed .*pod did not stay up'
     team delete probity,cronjobs --all
     team delete service,deployment web
