@@ -26,14 +26,24 @@ pub fn read(from: impl Read, bytes_max: u64) -> io::Result<String> {
 
 /// The error for bytes that are not text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct NotText {
+pub enum NotText {
     /// The line of the first invalid byte, starting at 1.
-    pub line: usize,
+    Line(usize),
+    /// The bytes begin like a binary certificate or key, such as a `.p12` file.
+    Der,
 }
 
 impl std::fmt::Display for NotText {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "line {} is not valid UTF-8: save the file as UTF-8", self.line)
+        match self {
+            NotText::Line(line) => {
+                write!(f, "line {line} is not valid UTF-8: save the file as UTF-8")
+            }
+            NotText::Der => f.write_str(
+                "it is binary: convert it to PEM, for a .p12 or .pfx file with `openssl pkcs12 -in \
+                 FILE -nodes`",
+            ),
+        }
     }
 }
 
@@ -44,7 +54,8 @@ pub fn decode(bytes: Vec<u8>) -> Result<String, NotText> {
     // Without a byte order mark, the zero byte of a first ASCII character shows UTF-16 (YAML 1.2,
     // section 5.2).
     let text = match bytes.as_slice() {
-        [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => return Err(NotText { line: 1 }),
+        [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => return Err(NotText::Line(1)),
+        [0x30, 0x80..=0x84, ..] => return Err(NotText::Der),
         [0xff, 0xfe, ..] | [1..=0x7f, 0, ..] => utf16(&bytes, u16::from_le_bytes)?,
         [0xfe, 0xff, ..] | [0, 1..=0x7f, ..] => utf16(&bytes, u16::from_be_bytes)?,
         _ => String::from_utf8(bytes)
@@ -68,7 +79,7 @@ fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, NotText> {
 
 /// The error for the byte that follows `valid`.
 fn after(valid: &[u8]) -> NotText {
-    NotText { line: valid.iter().filter(|byte| **byte == b'\n').count() + 1 }
+    NotText::Line(valid.iter().filter(|byte| **byte == b'\n').count() + 1)
 }
 
 #[cfg(test)]
@@ -96,8 +107,9 @@ mod tests {
             (b"\xff\xfe\x00\xd8a\0", 1),
             (b"\xff\xfe\0\0a\0\0\0", 1),
         ] {
-            assert_eq!(decode(bytes.to_vec()), Err(NotText { line }), "{bytes:?}");
+            assert_eq!(decode(bytes.to_vec()), Err(NotText::Line(line)), "{bytes:?}");
         }
+        assert_eq!(decode(b"\x30\x82\x04\x00".to_vec()), Err(NotText::Der));
     }
 
     #[test]

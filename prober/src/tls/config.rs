@@ -147,11 +147,19 @@ fn read_identity(pem: &str) -> Result<Option<Identity>, Failure> {
     if pem.is_empty() {
         return Ok(None);
     }
+    let unusable = |why| {
+        if pem.contains("BEGIN ENCRYPTED PRIVATE KEY") || pem.contains("Proc-Type: 4,ENCRYPTED") {
+            return unusable_identity(
+                "has a key with a passphrase: remove that with `openssl pkey -in FILE`",
+            );
+        }
+        unusable_identity(why)
+    };
     let chain = CertificateDer::pem_slice_iter(pem.as_bytes())
         .collect::<Result<Vec<_>, _>>()
-        .map_err(|_| unusable_identity("is not valid PEM"))?;
+        .map_err(|_| unusable("is not valid PEM"))?;
     let key = PrivateKeyDer::from_pem_slice(pem.as_bytes())
-        .map_err(|_| unusable_identity("contains no private key"))?;
+        .map_err(|_| unusable("contains no private key"))?;
     Ok(Some(Identity { chain, key }))
 }
 
