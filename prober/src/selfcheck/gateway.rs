@@ -11,7 +11,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use nix::net::if_::if_nametoindex;
-use surge_ping::{Client, Config, ICMP, PingIdentifier, PingSequence};
+use surge_ping::{Client, Config, ICMP, IcmpPacket, PingIdentifier, PingSequence};
 use tokio::task::JoinHandle;
 
 use crate::kinds::icmp::permission_hint;
@@ -149,7 +149,16 @@ pub(super) async fn answers(gateway: IpAddr, scope: u32, timeout: Duration) -> i
     let client = Client::new(&Config::builder().kind(kind).build())?;
     let mut pinger = client.pinger(gateway, PingIdentifier(rand::random())).await;
     pinger.timeout(timeout).scope_id(scope);
-    Ok(pinger.ping(PingSequence(0), &[]).await.is_ok())
+    Ok(pinger.ping(PingSequence(0), &[]).await.is_ok_and(|(packet, _)| is_echo_reply(&packet)))
+}
+
+/// Whether the result of a ping is a reply. On a raw socket, surge-ping also returns errors such as
+/// "host unreachable" as results.
+pub fn is_echo_reply(packet: &IcmpPacket) -> bool {
+    match packet {
+        IcmpPacket::V4(packet) => packet.get_icmp_type().0 == 0,
+        IcmpPacket::V6(packet) => packet.get_icmpv6_type().0 == 129,
+    }
 }
 
 #[cfg(test)]

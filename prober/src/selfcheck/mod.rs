@@ -25,6 +25,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::{Notify, mpsc};
 use tokio_util::sync::CancellationToken;
 
+pub use gateway::is_echo_reply;
 use gateway::{Gateway, default_routes};
 use per_run::routes::Interfaces;
 use servers::{ATTEMPTS_MAX, CHECK_GAP, first_success, is_reachable, server_answers};

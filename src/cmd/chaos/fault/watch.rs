@@ -53,7 +53,8 @@ async fn ping(host: IpAddr) -> io::Result<Attempt> {
     let one = |number: u16| async move {
         tokio::time::sleep(PING_INTERVAL * u32::from(number)).await;
         let mut pinger = client.pinger(host, PingIdentifier(std::process::id() as u16)).await;
-        pinger.timeout(TIMEOUT).ping(PingSequence(number), &[]).await.map(|(_, took)| took)
+        let (packet, took) = pinger.timeout(TIMEOUT).ping(PingSequence(number), &[]).await.ok()?;
+        probity_prober::selfcheck::is_echo_reply(&packet).then_some(took)
     };
     let mut times: Vec<Duration> =
         join_all((0..PINGS).map(one)).await.into_iter().flatten().collect();
