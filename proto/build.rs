@@ -44,6 +44,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .boxed(".probity.v1.GrpcCheck.tls")
         .boxed(".probity.v1.WebSocketCheck.tls")
         .boxed(".probity.v1.TlsCheck.options")
+        .boxed(".probity.v1.OAuth2ClientCredentials.tls")
         // Most SLOs are plain, and a cluster can have 10,000.
         .boxed(".probity.v1.SloSpec.indicator")
         .boxed(".probity.v1.SloSpec.rules")

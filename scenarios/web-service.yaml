@@ -13,7 +13,7 @@ spec:
   placement: {count: 3, spreadBy: zone}
   verdict: {quorum: 2, downAfter: 2, recoverAfter: 2}
   # The SLOs below notice outages. No SLO notices a certificate that expires soon.
-  alerts: [{certificateExpiresWithin: 14d, severity: ticket}]
+  alerts: [{certificateExpiresWithin: auto, severity: ticket}]
 ---
 # A small service without an SLO: its alerts need no error budget.
 apiVersion: probity/v1
@@ -25,7 +25,7 @@ spec:
   alerts:
     - {downFor: 5m, severity: page}
     - {slowerThan: 2s, percentile: 95, for: 30m, severity: ticket}
-    - {certificateExpiresWithin: 14d, severity: ticket}
+    - {certificateExpiresWithin: auto, severity: ticket}
 ---
 apiVersion: openslo/v1
 kind: SLO

@@ -63,7 +63,7 @@ fn of_http(expect: &mut HttpExpect) -> impl Iterator<Item = Place<'_>> {
         Header::Matches(text) | Header::NotMatches(text) | Header::MatchesIfPresent(text) => {
             Some(Place::Pattern(text))
         }
-        Header::Present(_) | Header::Absent(_) => None,
+        Header::Present(_) | Header::Absent(_) | Header::MaxAgeUs(_) => None,
     }))
 }
 

@@ -22,6 +22,7 @@ pub mod expectations;
 pub mod finding;
 pub mod footprint;
 pub mod host_scope;
+pub mod http_options;
 mod json_text;
 pub mod key;
 pub mod lower;

@@ -7,6 +7,7 @@ use std::fmt;
 use prost::Message;
 
 use crate::expectations::{self, Place};
+use crate::http_options::RUN_ID;
 use crate::probe_kind::Template;
 use crate::v1::check_kind::Kind;
 use crate::v1::*;
@@ -132,6 +133,11 @@ fn own_text(probe: &ProbeSpec, target: &Target) -> Result<CheckKind, LowerError>
 
 fn resolved_kind(probe: &ProbeSpec, lookup: Lookup<'_>) -> Result<CheckKind, LowerError> {
     let mut kind = probe.kind.clone().ok_or("a probe without a kind")?;
+    let has_run_id = matches!(&kind.kind, Some(Kind::Http(http)) if http.has_run_id);
+    // The prober fills this reference in.
+    let lookup: Lookup<'_> = &|name| {
+        if has_run_id && name == RUN_ID { Some(format!("$({name})")) } else { lookup(name) }
+    };
     for template in kind.kind.as_mut().ok_or("a probe without a kind")?.templates() {
         match template {
             Template::Text(text) => *text = substitute(text, lookup)?,

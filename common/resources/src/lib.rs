@@ -17,7 +17,7 @@ mod define;
 pub mod discovery;
 mod docs;
 mod errors;
-mod greetings;
+pub mod greetings;
 pub mod import;
 mod inventory;
 pub mod json;

@@ -109,14 +109,16 @@ impl TargetUrl {
             _ => rest.split_once('?'),
         }
         .unwrap_or((rest, ""));
-        let (host, path) = place.split_once('/').unwrap_or((place, ""));
+        let (mut host, mut path) = place.split_once('/').unwrap_or((place, ""));
         let greeting = greetings::of(scheme);
-        if greeting.is_some() && (rest.contains('@') || !path.is_empty()) {
-            // The text may have a password, so the error does not quote it.
-            return Err(format!(
-                "the probe does not log in, so it takes no user, password or database: \
-                 expected {scheme}://HOST or {scheme}://HOST:PORT"
-            ));
+        let mut dialogue = Vec::new();
+        if let Some(greeting) = greeting {
+            let (user, server) = host.rsplit_once('@').unwrap_or(("", host));
+            // A password with a question mark ends up in the query.
+            let send = if query.contains('@') { None } else { greeting.send(user, path) };
+            let send = send.ok_or_else(|| greeting.expected_form(scheme))?;
+            dialogue = vec![("send", send), ("expect", greeting.expect.to_owned())];
+            (host, path) = (server, "");
         }
         let usual_port = if kind == ProbeKind::Tls { Some(443) } else { greeting.map(|g| g.port) };
         let (address, part) = match kind {
@@ -143,22 +145,23 @@ impl TargetUrl {
                 Some(_) | None => (host.to_owned(), None),
             },
         };
-        Ok(TargetUrl { scheme, kind, address, part, options: options(scheme, query)? })
+        Ok(TargetUrl { scheme, kind, address, part, options: options(scheme, dialogue, query)? })
     }
 }
 
-fn options(scheme: &str, query: &str) -> Result<Vec<(String, String)>, String> {
+fn options(
+    scheme: &str,
+    dialogue: Vec<(&str, String)>,
+    query: &str,
+) -> Result<Vec<(String, String)>, String> {
     let (implied, prefix) = match scheme {
         "grpcs" | "rediss" => (Some("tls"), ""),
         "trace" => (Some("trace"), "trace."),
         _ => (None, ""),
     };
     let mut all = Vec::from_iter(implied.map(|key| (key.to_owned(), "{}".to_owned())));
-    if let Some(greeting) = greetings::of(scheme) {
-        let texts = [("send", greeting.send), ("expect", greeting.expect)].into_iter();
-        let texts = texts.filter(|(_, text)| !text.is_empty());
-        all.extend(texts.map(|(key, text)| (key.to_owned(), text.to_owned())));
-    }
+    let dialogue = dialogue.into_iter().filter(|(_, text)| !text.is_empty());
+    all.extend(dialogue.map(|(key, text)| (key.to_owned(), text)));
     for pair in query.split('&').filter(|pair| !pair.is_empty()) {
         let bare = if matches!(pair, "dnssec" | "tls") { "{}" } else { "true" };
         let (key, value) = pair.split_once('=').unwrap_or((pair, bare));

@@ -121,11 +121,11 @@ fn other_bodies_are_expected_to_keep_their_form() {
 
 #[test]
 fn limits_follow_what_was_seen() {
-    let lifetime = |days: i64| Sample { certificate_lifetime_s: Some(days * 86_400), ..good("") };
     for (sample, line) in [
-        (lifetime(90), "certificateExpiresWithin: 14d"),
+        (good(""), "certificateExpiresWithin: auto"),
         (good("<title>Acme</title>"), "errorPage: false"),
-        (lifetime(6), "certificateExpiresWithin: 1d12h"),
+        (Sample { failure: Some("down".into()), ..good("") }, "certificateExpiresWithin: auto"),
+        (Sample { cache_header: Some("age: 9".into()), ..good("") }, "?fresh=$(run.id)"),
         (Sample { duration_us: 9_000_000, ..good("") }, "slowerThan: 25s"),
         (Sample { body_bytes: 900_000, ..good("x") }, "maxBodyBytes: 9MiB"),
         (Sample { status: 401, ..good("x") }, "status: [2xx, 401]"),

@@ -11,7 +11,7 @@ use probity_proto::probe_kind::ProbeKind;
 use probity_proto::runner::{self, CHOSEN_TESTS, WARNINGS};
 use probity_proto::v1::check_kind::Kind;
 use probity_proto::v1::*;
-use probity_proto::zone;
+use probity_proto::{http_options, zone};
 use siphasher::sip::SipHasher13;
 
 use crate::offers;
@@ -69,10 +69,11 @@ const NEEDED: [&str; 6] = [HTTP3, FAIL_ON, OLD_TLS, SECRETS, CHOSEN_TESTS, WARNI
 /// The capabilities that a prober must have to run a check.
 pub(crate) fn needs(spec: &CheckSpec) -> Vec<String> {
     let kind = spec.kind.as_ref().and_then(|k| k.kind.as_ref());
-    let is_http3 =
-        matches!(kind, Some(Kind::Http(http)) if http.version() == HttpVersion::HttpVersion3);
+    let http = if let Some(Kind::Http(http)) = kind { Some(http) } else { None };
+    let is_http3 = http.is_some_and(|http| http.version() == HttpVersion::HttpVersion3);
     let tls = kind.and_then(|kind| kind.description().tls_use().options);
-    let has_old_tls = tls.is_some_and(|tls| tls.old_versions);
+    let token_tls = http.into_iter().flat_map(HttpCheck::own_token_tls);
+    let has_old_tls = token_tls.chain(tls).any(|tls| tls.old_versions);
     let of_kind = kind.and_then(|kind| kind.probe_kind().needed_capability());
     [
         (HTTP3, is_http3),
@@ -84,7 +85,9 @@ pub(crate) fn needs(spec: &CheckSpec) -> Vec<String> {
     ]
     .into_iter()
     .filter(|(_, is_needed)| *is_needed)
-    .map(|(name, _)| name.to_owned())
+    .map(|(name, _)| name)
+    .chain(http.into_iter().flat_map(HttpCheck::needed_capabilities))
+    .map(str::to_owned)
     .collect()
 }
 
@@ -94,6 +97,7 @@ pub(crate) fn needed_capabilities(capabilities: &[Capability]) -> Vec<&'static s
     NEEDED
         .into_iter()
         .chain(ProbeKind::ALL.into_iter().filter_map(ProbeKind::needed_capability))
+        .chain(http_options::CAPABILITIES)
         .filter(|needed| capabilities.iter().any(|c| c.available && c.name == *needed))
         .collect()
 }
@@ -233,6 +237,29 @@ mod tests {
         let kind = Some(Kind::Tcp(TcpCheck { tls, ..TcpCheck::default() }));
         let both = CheckSpec { kind: Some(CheckKind { kind }), ..fail_on };
         assert_eq!(needs(&both), [FAIL_ON, OLD_TLS]);
+    }
+
+    #[test]
+    fn each_newer_http_option_needs_its_capability() {
+        let assertion = Some(header_assertion::Assertion::MaxAgeUs(1));
+        let headers = vec![HeaderAssertion { assertion, ..HeaderAssertion::default() }];
+        let oauth = OAuth2ClientCredentials { tls: Some(Box::default()), ..Default::default() };
+        let step = HttpStep {
+            always: true,
+            expect: Some(HttpExpect { headers, ..HttpExpect::default() }),
+            auth: Some(Box::new(HttpAuth { auth: Some(http_auth::Auth::Oauth2(oauth)) })),
+            ..HttpStep::default()
+        };
+        for (http, expected) in [
+            (HttpCheck::default(), &[][..]),
+            (
+                HttpCheck { steps: vec![step], has_run_id: true, ..HttpCheck::default() },
+                &http_options::CAPABILITIES[..],
+            ),
+        ] {
+            let kind = Some(CheckKind { kind: Some(Kind::Http(http)) });
+            assert_eq!(needs(&CheckSpec { kind, ..CheckSpec::default() }), expected);
+        }
     }
 
     #[test]

@@ -157,6 +157,10 @@ fn missing_data_never_resolves_an_alert() {
 
 /// Reports one run per prober, with the expiry of the certificate that it saw.
 fn see_certificate(world: &mut World, expires_us: i64) {
+    see_certificates(world, expires_us, &[]);
+}
+
+fn see_certificates(world: &mut World, expires_us: i64, certificates: &[SeenCertificate]) {
     world.pass(HOUR);
     for prober in PROBERS {
         let a = world.open("default/web", prober).expect("assigned");
@@ -165,6 +169,7 @@ fn see_certificate(world: &mut World, expires_us: i64) {
             n: a.next_n,
             started_at_us: world.time_us,
             certificate_expires_s: expires_us / S,
+            certificates: certificates.to_vec(),
             ..RunDetail::default()
         }];
         world.rows(vec![row]);
@@ -196,6 +201,87 @@ fn certificate_alert_ends_when_all_probers_saw_a_new_one() {
     let old = world.state.check_alerts.get("default/web").expect("data").certificates.clone();
     see_certificate(&mut world, START + 90 * DAY);
     assert_eq!(firing(&world), [""; 0], "renewed, before: {old:?}");
+}
+
+fn seen(expires_us: i64, lifetime_days: i64, source: &str) -> SeenCertificate {
+    SeenCertificate {
+        expires_s: expires_us / S,
+        lifetime_s: lifetime_days * DAY / S,
+        source: source.to_owned(),
+        ..SeenCertificate::default()
+    }
+}
+
+fn only_texts(world: &World) -> String {
+    format!("{:?}", world.texts(world.state.episodes.iter().next().expect("an episode")))
+}
+
+#[test]
+fn automatic_certificate_limit_follows_the_lifetime() {
+    // Probers up to 0.6.0 report no lifetime.
+    for (lifetime_days, left_days, fires) in [
+        (6, 2, false),
+        (6, 1, true),
+        (45, 12, false),
+        (45, 11, true),
+        (365, 15, false),
+        (365, 13, true),
+        (0, 15, false),
+        (0, 13, true),
+    ] {
+        let rule = alert("certificate", Condition::OverdueRenewal(0));
+        let mut world = world(with_alerts(probe("web", HOUR), vec![rule]));
+        let end = START + left_days * DAY;
+        let known = Vec::from_iter((lifetime_days > 0).then(|| seen(end, lifetime_days, "")));
+
+        see_certificates(&mut world, end, &known);
+        assert_eq!(!firing(&world).is_empty(), fires, "{left_days} of {lifetime_days} days");
+
+        see_certificate(&mut world, START + 90 * DAY);
+        assert_eq!(firing(&world), [""; 0], "renewed");
+    }
+}
+
+#[test]
+fn certificate_alert_names_the_host_and_a_limit_above_the_lifetime() {
+    let rule = Condition::CertificateExpiresWithinUs(14 * DAY as u64);
+    let mut world = world(with_alerts(probe("web", HOUR), vec![alert("certificate", rule)]));
+
+    see_certificates(&mut world, START + 6 * DAY, &[seen(START + 6 * DAY, 6, "login.test")]);
+
+    let texts = only_texts(&world);
+    assert!(texts.contains("the certificate of login.test, which web uses, expires"), "{texts}");
+    assert!(texts.contains("14 d exceeds the certificate's lifetime of 6 d"), "{texts}");
+}
+
+#[test]
+fn client_certificate_has_a_ticket_until_it_is_renewed_or_removed() {
+    let mut with_client = probe("web", HOUR);
+    let Some(Spec::Probe(spec)) = &mut with_client.spec else { panic!("a probe") };
+    let tls = TlsOptions { client_certificate_secret_ref: "me".into(), ..TlsOptions::default() };
+    let (url, tls) = ("https://web.test/".to_owned(), Some(Box::new(tls)));
+    let kind = check_kind::Kind::Http(HttpCheck { url, tls, ..HttpCheck::default() });
+    spec.kind = Some(CheckKind { kind: Some(kind) });
+    let mut world = world(with_alerts(with_client, Vec::new()));
+    let far = START + 300 * DAY;
+    let see_client = |world: &mut World, end| {
+        let client =
+            SeenCertificate { owner: CertificateOwner::Client.into(), ..seen(end, 90, "me") };
+        see_certificates(world, far, &[seen(far, 365, ""), client]);
+    };
+
+    see_client(&mut world, START + 10 * DAY);
+    assert_eq!(firing(&world), ["probe:web"]);
+    assert!(world.state.episodes.iter().all(|episode| episode.labels["severity"] == "ticket"));
+    let texts = only_texts(&world);
+    assert!(texts.contains("the client certificate of web expires in 9 d"), "{texts}");
+
+    see_client(&mut world, START + 90 * DAY);
+    assert_eq!(firing(&world), [""; 0], "renewed");
+
+    see_client(&mut world, START + 10 * DAY);
+    world.put(vec![probe("web", HOUR)]);
+    assert_eq!(firing(&world), [""; 0], "removed");
 }
 
 /// Reports the due runs of all probers. The newest `slow` runs of each prober are reported as

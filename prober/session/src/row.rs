@@ -210,6 +210,7 @@ pub fn detail(n: u64, run: RunDone) -> RunDetail {
             .map(|a| FailedAttempt { message: truncate(a.message), ..a })
             .collect(),
         certificate_expires_s: run.certificate_expires_s,
+        certificates: run.certificates,
         http_status: run.http_status.into(),
         body_excerpt: truncate(run.body_excerpt),
         journey: run.journey,

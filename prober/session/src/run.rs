@@ -69,6 +69,8 @@ pub struct RunDone {
     pub failed_attempts: Vec<FailedAttempt>,
     /// The earliest expiry in the target's certificate chain, in seconds since 1970, or 0.
     pub certificate_expires_s: i64,
+    /// The certificates that alerts can name.
+    pub certificates: Vec<SeenCertificate>,
     /// The hops to the target as text, if the run traced them.
     pub path: String,
     /// The HTTP status that made the run bad, or 0.

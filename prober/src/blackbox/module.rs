@@ -284,6 +284,7 @@ async fn credentials(
         )
         .await?,
         scopes: oauth2.scopes.clone(),
+        tls: None,
         parameters: oauth2
             .endpoint_params
             .iter()

@@ -57,6 +57,7 @@ impl Copies {
             // An alert on the expiry of any other certificate would not be due to the mode.
             if spec.drill_mode() != DrillMode::CertificateExpired {
                 result.certificate_expires_s = None;
+                result.certificates.clear();
             }
             RunResult { trace_id: 0, ..result }
         })

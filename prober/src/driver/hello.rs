@@ -27,6 +27,8 @@ impl Driver {
         capabilities.push(probe(ProbeKind::Icmp.key(), &self.announced.ping_hint));
         capabilities.push(probe("fail-on", ""));
         capabilities.push(probe("secrets", ""));
+        let options = probity_proto::http_options::CAPABILITIES;
+        capabilities.extend(options.map(|name| probe(name.trim_start_matches("probe/"), "")));
         capabilities.push(probe("drill", ""));
         capabilities.push(probe("trial", ""));
         capabilities.push(probe("extra-runs", ""));

@@ -20,6 +20,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use probity_otel::SpanIds;
+use probity_proto::certificates::{first_expiry_s, most_urgent};
 use probity_proto::reason::Class;
 use probity_proto::v1::check_kind::Kind;
 use probity_proto::v1::{AddressFamily, CheckKind, CheckSpec, NetOptions, Reason};
@@ -257,11 +258,11 @@ fn combine_families(mut v6: RunResult, mut v4: RunResult) -> RunResult {
         }
     }
     let found = &v6.oddities | &v4.oddities;
-    let expiries = v6.certificate_expires_s.into_iter().chain(v4.certificate_expires_s);
-    let certificate_expires_s = expiries.min();
+    let certificates = most_urgent(&[&v6.certificates[..], &v4.certificates].concat());
+    let certificate_expires_s = first_expiry_s(&certificates);
     let mut deciding = if v6.reason != Reason::Good { v6 } else { v4 };
     oddities::set_fact(&mut deciding.facts, &found);
-    RunResult { phases, duration, oddities: found, certificate_expires_s, ..deciding }
+    RunResult { phases, duration, oddities: found, certificate_expires_s, certificates, ..deciding }
 }
 
 async fn attempt(

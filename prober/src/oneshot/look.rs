@@ -17,7 +17,7 @@ use probity_resources::proposal::{Content, Sample, Subject, is_only_script};
 use tokio::time::Instant;
 
 use crate::kinds::{self, http};
-use crate::run::{Attempt, Failure, ProbeContext, Procedure, RunInfo, RunResult};
+use crate::run::{Attempt, Failure, ProbeContext, Procedure, REJECTION, RunInfo, RunResult};
 
 /// Enough to see, nine times in ten, a variant of the page that one visitor in five gets.
 const RUNS: usize = 12;
@@ -107,7 +107,9 @@ async fn take_samples(
         }
         let answer = reader.and_then(|reader| reader.answer.into_inner());
         samples.push(sample(&result, describe(answer).await));
-        if samples.len() == FAILURES_MAX && samples.iter().all(|s| s.failure.is_some()) {
+        let is_down = samples.len() == FAILURES_MAX && samples.iter().all(|s| s.failure.is_some());
+        // A server may log each rejection.
+        if is_down || samples.iter().any(|sample| sample.rejection.is_some()) {
             break;
         }
     }
@@ -156,6 +158,7 @@ async fn describe(answer: Option<http::Answer>) -> Sample {
         Sample {
             content: Content::of(&text),
             is_only_script: is_only_script(&text),
+            cache_header: cache_header(&answer),
             body_hash: hasher.finish() as u32,
             ..Sample::default()
         }
@@ -163,17 +166,31 @@ async fn describe(answer: Option<http::Answer>) -> Sample {
     tokio::task::spawn_blocking(work).await.unwrap_or_default()
 }
 
+/// The header which shows that a cache has sent a response without asking the origin.
+fn cache_header(answer: &http::Answer) -> Option<String> {
+    let mut texts = answer.headers.iter().filter_map(|(n, v)| Some((n.as_str(), v.to_str().ok()?)));
+    let (name, value) = texts.find(|(name, value)| {
+        let value = value.to_ascii_lowercase();
+        let mut words = value.split(|letter: char| !letter.is_ascii_alphabetic());
+        let is_hit = words.any(|word| matches!(word, "hit" | "stale" | "updating"));
+        name.contains("cache") && !name.contains("control") && is_hit
+            || *name == "age" && value.parse::<u64>().is_ok_and(|seconds| seconds > 0)
+    })?;
+    Some(format!("{name}: {value}"))
+}
+
 fn sample(result: &RunResult, of_body: Sample) -> Sample {
-    let number = |name: &str| -> Option<i64> {
-        result.facts.iter().find(|(known, _)| *known == name)?.1.parse().ok()
-    };
+    let fact = |name: &str| Some(&result.facts.iter().find(|(known, _)| *known == name)?.1);
+    let number = |name: &str| -> Option<i64> { fact(name)?.parse().ok() };
     let failure = match result.reason {
         Reason::Good => None,
         reason if result.message.is_empty() => Some(reason.label().to_string()),
         _ => Some(result.message.clone()),
     };
     let size = number("http.response.decoded.size").or(number("http.response.body.size"));
-    let validity = number("tls.server.not_before").zip(number("tls.server.not_after"));
+    // Without a connection, the last phase is one of these.
+    let last_phase = result.phases.last().map(|phase| phase.name);
+    let is_unreachable = failure.is_some() && matches!(last_phase, Some("resolve" | "connect"));
     Sample {
         failure,
         last_host: result.trail.host.clone(),
@@ -184,7 +201,8 @@ fn sample(result: &RunResult, of_body: Sample) -> Sample {
         status: number("http.response.status_code").unwrap_or(0) as u16,
         body_bytes: size.unwrap_or(0) as u64,
         is_redirected: number("http.redirects").is_some_and(|count| count > 0),
-        certificate_lifetime_s: validity.map(|(from, to)| to.saturating_sub(from)),
+        is_unreachable,
+        rejection: fact(REJECTION).cloned(),
         ..of_body
     }
 }

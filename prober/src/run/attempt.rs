@@ -6,15 +6,17 @@ use std::time::Duration;
 
 use http::{HeaderName, HeaderValue};
 use probity_otel::SpanIds;
+use probity_proto::certificates::first_expiry_s;
 use probity_proto::secret_refs::is_credential_name;
 use probity_proto::secret_uses::SecretUses;
-use probity_proto::v1::{AddressFamily, CheckSpec, NetOptions, Reason};
+use probity_proto::v1::{AddressFamily, CheckSpec, NetOptions, Reason, SeenCertificate};
 use probity_resources::oddity::Oddity;
 use probity_rpc::redact::Redactor;
 use probity_session::Phase;
 use tokio::time::Instant;
 
 use super::body_budget::Reservation;
+use super::certificates;
 use super::context::ProbeContext;
 use super::detour::Detour;
 use super::excerpt;
@@ -29,6 +31,9 @@ use super::work::OwnWork;
 use crate::failure::Failure;
 use crate::secrets::Purpose;
 use crate::tls::Fallback;
+
+/// Enough for a round trip to another continent, or for a gateway to try its backend.
+const LINGER_MAX: Duration = Duration::from_millis(250);
 
 /// The duration of an attempt, and its phases.
 pub(crate) type Timed = (Duration, Vec<Phase>);
@@ -64,8 +69,8 @@ pub(crate) struct Attempt<'c> {
     pub(crate) trail: Trail,
     pub(crate) facts: Vec<(&'static str, String)>,
     pub(crate) oddities: BTreeSet<Oddity>,
-    /// The earliest expiry among the chains of all connections so far, in Unix time.
-    pub(crate) certificate_expires_s: Option<i64>,
+    /// The most urgent certificates of each connection so far.
+    pub(crate) certificates: Vec<SeenCertificate>,
     pub(crate) path: Vec<Hop>,
     pub(crate) fallback: Fallback<'c>,
     /// Counts the processor time that this attempt uses.
@@ -104,7 +109,7 @@ impl<'c> Attempt<'c> {
             trail: Trail::default(),
             facts: Vec::new(),
             oddities: BTreeSet::new(),
-            certificate_expires_s: None,
+            certificates: Vec::new(),
             path: Vec::new(),
             fallback: Fallback::new(""),
             own_work: OwnWork::default(),
@@ -167,6 +172,11 @@ impl<'c> Attempt<'c> {
         outcome: Result<(), Failure>,
         (duration, phases): Timed,
     ) -> RunResult {
+        let outcome = outcome.map_err(|f| certificates::add_expired_client(&self.certificates, f));
+        let mut certificates = certificates::to_report(&self.certificates, self.written);
+        for one in certificates.iter_mut().filter(|one| !one.source.is_empty()) {
+            one.source = self.hidden.text(std::mem::take(&mut one.source));
+        }
         let Failure { reason, message, http_status, body_start } =
             outcome.err().unwrap_or(Failure::new(Reason::Good, self.good_message));
         for (_, fact) in &mut self.facts {
@@ -190,7 +200,8 @@ impl<'c> Attempt<'c> {
             trail: self.trail,
             facts: self.facts,
             oddities: self.oddities,
-            certificate_expires_s: self.certificate_expires_s,
+            certificate_expires_s: first_expiry_s(&certificates),
+            certificates,
             path: self.path,
             ..RunResult::default()
         }
@@ -202,9 +213,14 @@ impl<'c> Attempt<'c> {
         self.oddities.insert(oddity);
     }
 
-    /// Notes when the chain of a connection expires.
-    pub(crate) fn note_expiry(&mut self, expires_s: Option<i64>) {
-        self.certificate_expires_s = self.certificate_expires_s.into_iter().chain(expires_s).min();
+    /// Gives `work` a moment after the exchange has succeeded. That time is in no phase, and ends
+    /// well before the timeout.
+    pub(crate) async fn linger<T>(&mut self, work: impl Future<Output = T>) -> Option<T> {
+        let wait = LINGER_MAX.min(self.deadline.duration_since(Instant::now()) / 2);
+        let mark = self.phases.mark();
+        let done = tokio::time::timeout(wait, work).await;
+        self.phases.rewind(&mark);
+        done.ok()
     }
 
     /// The value of a fact.

@@ -11,12 +11,27 @@ const VALUE_BYTES_MAX: usize = 16 * 1024;
 
 /// The values that a run has captured so far.
 #[derive(Debug, Default)]
-pub(crate) struct Captures(Vec<(String, Value)>);
+pub(crate) struct Captures(Vec<(String, Captured)>);
+
+/// A captured value.
+#[derive(Debug)]
+pub(crate) struct Captured {
+    pub(crate) value: Value,
+    /// The value as its HTML page wrote it, if that had entities.
+    pub(crate) in_html: Option<String>,
+}
+
+impl From<Value> for Captured {
+    fn from(value: Value) -> Captured {
+        Captured { value, in_html: None }
+    }
+}
 
 impl Captures {
     /// Stores a value. It replaces an earlier one with the same name.
-    pub(crate) fn store(&mut self, name: &str, value: Value) -> Result<(), Failure> {
-        let bytes = match &value {
+    pub(crate) fn store(&mut self, name: &str, value: impl Into<Captured>) -> Result<(), Failure> {
+        let value = value.into();
+        let bytes = match &value.value {
             Value::String(text) => text.len(),
             other => other.to_string().len(),
         };
@@ -35,8 +50,17 @@ impl Captures {
         self.0.is_empty()
     }
 
-    pub(super) fn get(&self, name: &str) -> Option<&Value> {
-        self.0.iter().find(|(known, _)| known == name).map(|(_, value)| value)
+    /// The values as HTML pages wrote them, for a search in such a page.
+    pub(crate) fn as_html(&self) -> Captures {
+        let written = |(name, one): &(String, Captured)| {
+            let value = one.in_html.as_deref().map_or_else(|| one.value.clone(), Value::from);
+            (name.clone(), value.into())
+        };
+        Captures(self.0.iter().map(written).collect())
+    }
+
+    pub(crate) fn get(&self, name: &str) -> Option<&Value> {
+        self.0.iter().find(|(known, _)| known == name).map(|(_, one)| &one.value)
     }
 }
 

@@ -1,4 +1,5 @@
-//! Replaces `$(secrets.NAME)` and `$(captures.NAME)` with values that are encoded for their place.
+//! Replaces `$(secrets.NAME)`, `$(captures.NAME)` and `$(run.id)` with values that are encoded for
+//! their place.
 //!
 //! A text is read once, so an inserted value never becomes a reference. A secret is always encoded.
 //! A capture often comes from a link or a document, and then keeps the encoding that it has.
@@ -6,6 +7,7 @@
 use std::borrow::Cow;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use probity_proto::http_options::RUN_ID;
 use probity_proto::secret_refs;
 use probity_proto::v1::Reason;
 use probity_resources::template::Escaping;
@@ -74,7 +76,12 @@ impl Place {
         for piece in pieces {
             let (reference, after) = piece.split_once(')').unwrap_or_default();
             let secret = reference.strip_prefix("secrets.");
-            let capture = reference.strip_prefix("captures.").and_then(|name| captures.get(name));
+            let name = if reference == RUN_ID {
+                Some(RUN_ID)
+            } else {
+                reference.strip_prefix("captures.")
+            };
+            let capture = name.and_then(|name| captures.get(name));
             if let Some((name, value)) = secrets.iter().find(|(name, _)| Some(*name) == secret) {
                 out.push_secret(name, value)?;
                 out.push(after);

@@ -4,6 +4,7 @@
 mod attempt;
 pub(crate) mod body_budget;
 pub(crate) mod capture;
+mod certificates;
 mod context;
 pub(crate) mod detour;
 pub(crate) mod excerpt;
@@ -36,6 +37,12 @@ pub use hop::Hop;
 pub(crate) use probity_resources::oddity::Oddity;
 pub(crate) use procedure::Procedure;
 pub use result::{RunInfo, RunResult};
+
+/// The `User-Agent` of all requests. Many firewalls reject a request without one.
+pub(crate) const USER_AGENT: &str = concat!("probity/", env!("CARGO_PKG_VERSION"));
+
+/// The fact with what the server of a good run said when it rejected the probe.
+pub(crate) const REJECTION: &str = "server.rejection";
 
 /// The peer that the log names if a panic fails an attempt.
 pub(crate) const TARGET: &str = "target";

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use probity_otel::Reading;
-use probity_proto::v1::{JourneyDetail, JourneyStep, Reason, Recording};
+use probity_proto::v1::{JourneyDetail, JourneyStep, Reason, Recording, SeenCertificate};
 use probity_resources::oddity::Oddity;
 use probity_rpc::redact::Redactor;
 use probity_session::Phase;
@@ -76,6 +76,8 @@ pub struct RunResult {
     pub oddities: BTreeSet<Oddity>,
     /// The earliest expiry among the chains of all its connections, in Unix time.
     pub certificate_expires_s: Option<i64>,
+    /// The certificates that alerts can name.
+    pub certificates: Vec<SeenCertificate>,
     /// When the attempt in this result began, measured from the start of the run. A run with
     /// retries has several attempts.
     pub offset: Duration,

@@ -439,6 +439,7 @@ pub(crate) fn outcome_of(result: RunResult, started_at_us: i64, lag_us: u64) -> 
         body_excerpt: result.body_excerpt,
         path: path.map(|(_, hops)| hops.clone()).unwrap_or_default(),
         certificate_expires_s: result.certificate_expires_s.unwrap_or(0),
+        certificates: result.certificates,
         reason: result.reason,
         started_at_us,
         duration_us: result.duration.as_micros() as u64,

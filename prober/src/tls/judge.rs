@@ -112,11 +112,10 @@ impl Examined {
 
     /// When each of the certificates that count for [`Examined::not_after_s`] begins and ends.
     pub(crate) fn validities(&self) -> Vec<(i64, i64)> {
-        let validity = |link: &Link| (link.not_before_s, link.not_after_s);
         if self.trust.path.is_empty() {
-            return self.sent.iter().map(|der| validity(&Link::read(der))).collect();
+            return self.sent.iter().map(|der| Link::read(der).validity()).collect();
         }
-        self.trust.path.iter().map(validity).collect()
+        self.trust.path.iter().map(Link::validity).collect()
     }
 
     /// Whether the server's key, or the key of one of its issuers, has this hash.

@@ -49,6 +49,11 @@ pub(crate) enum Key {
 }
 
 impl Link {
+    /// When the certificate begins and ends, in Unix time.
+    pub(crate) fn validity(&self) -> (i64, i64) {
+        (self.not_before_s, self.not_after_s)
+    }
+
     /// Reads a certificate. One that cannot be parsed gets no restrictions here, so the verifying
     /// library alone decides about it.
     pub(crate) fn read(der: &CertificateDer<'_>) -> Link {

@@ -249,7 +249,8 @@ async fn failed_exchanges_have_their_own_reasons() {
     assert_reason(&result, Reason::ExpectMismatch);
     assert_eq!(
         result.message,
-        "the server closed the connection after 9 bytes without a match for \"hello\""
+        "the server closed the connection after 9 bytes without a match for \"hello\": it sent \
+         \"only this\""
     );
     let closing = serve(|_, _| async {}).await;
     let result = probe(&format!("target: {closing}\ntcp: {{expect: hello}}")).await;

@@ -130,9 +130,13 @@ impl List {
                 }
                 Some(Auth::Oauth2(oauth)) => {
                     exchanged = oauth.secret_names();
-                    let ca = http.tls.as_ref().and_then(|tls| Setting::of_ca(&tls.ca_pem));
-                    let to_issuer = self.http_route(http, &oauth.token_url, Vec::from_iter(ca));
+                    let tls = http.token_tls(oauth, &step.url);
+                    let trust = Setting::of_tls(Some(&tls));
+                    let to_issuer = self.http_route(http, &oauth.token_url, trust);
                     self.uses.send(exchanged.clone(), &to_issuer);
+                    if !to_issuer.settings.contains(&Setting::Plaintext) {
+                        self.uses.send(identity(Some(&tls)), &to_issuer);
+                    }
                 }
                 None => {}
             }

@@ -107,6 +107,11 @@ impl Chat {
         self.format
     }
 
+    /// The scheme, the host and the port of the URL.
+    pub fn origin(&self) -> String {
+        self.url.origin().ascii_serialization()
+    }
+
     /// The service in a sentence.
     pub fn title(&self) -> &'static str {
         self.format.title

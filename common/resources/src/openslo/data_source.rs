@@ -196,5 +196,6 @@ fn oauth2(f: OAuth2Fields, _: &mut ValidationErrors) -> OAuth2ClientCredentials 
         client_secret_ref: f.client_secret,
         scopes: f.scopes,
         parameters: f.parameters,
+        tls: None,
     }
 }

@@ -18,7 +18,8 @@ fields! {
         /// Alerts when the target has been down for this time, counted from the first failed run.
         down_for: Option<u64> = duration(),
         /// Alerts when a certificate of the target's chain expires within this time, such as 14d.
-        certificate_expires_within: Option<u64> = duration(),
+        /// The value auto means 14d, or a quarter of the certificate's lifetime if that is less.
+        certificate_expires_within: Option<Condition> = string(certificate_limit, "14d"),
         /// Alerts when too many good runs take longer than this. It must be below the timeout.
         slower_than: Option<u64> = duration(),
         /// Alerts when a command with `format: nagios` has reported WARNING for this time, or
@@ -59,8 +60,8 @@ pub(super) fn alerts(
     for f in all {
         let (condition, name, severity) = if let Some(us) = f.down_for {
             (Condition::DownForUs(us), "down", PAGE)
-        } else if let Some(us) = f.certificate_expires_within {
-            (Condition::CertificateExpiresWithinUs(us), "certificate", TICKET)
+        } else if let Some(condition) = f.certificate_expires_within {
+            (condition, "certificate", TICKET)
         } else if let Some(us) = f.slower_than {
             if is_domain {
                 f.here.reject(errors, "slowerThan", "a domain is never slow", "leave it out");
@@ -106,6 +107,14 @@ pub(super) fn check_certificate(
             "probe an https:// URL, or write a `tls` probe for the server",
         );
     }
+}
+
+fn certificate_limit(text: &str) -> Result<Condition, String> {
+    if text == "auto" {
+        return Ok(Condition::OverdueRenewal(CertificateOwner::Server.into()));
+    }
+    let us = units::parse_duration(text).map_err(|error| format!("{error}; auto is valid too"))?;
+    Ok(Condition::CertificateExpiresWithinUs(us))
 }
 
 fn percentile(text: &str) -> Result<u32, String> {

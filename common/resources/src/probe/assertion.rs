@@ -34,6 +34,7 @@ const COMPARISONS: &[&str] = &[
     "exists",
     "count",
     "minItems",
+    "maxAge",
 ];
 
 /// Checks a regular expression in the regex crate's syntax, within a memory limit.
@@ -121,6 +122,9 @@ fields! {
         count: Option<Value> = json(JsonShape::Count),
         /// The selected array must have at least this many items.
         min_items: Option<u32> = int(1..=1_000_000),
+        /// The selected value must be a time that is at most this long ago: RFC 3339, an HTTP date,
+        /// or Unix time. A time without an offset is in UTC.
+        max_age: Option<u64> = max_age(),
     }
     rules [
         Rule::one_of(
@@ -192,6 +196,7 @@ fn json_assertion(f: BodyFields, errors: &mut ValidationErrors) -> Option<JsonPa
         (existence, f.exists.map(Value::from)),
         (JsonComparison::Count, f.count),
         (JsonComparison::Exists, f.min_items.map(|_| true.into())),
+        (JsonComparison::MaxAge, f.max_age.map(Value::from)),
     ];
     let mut given: Vec<_> = all.into_iter().filter_map(|(how, json)| Some((how, json?))).collect();
     if is_open && given.len() != 1 && f.here.keeps_rules {
@@ -228,6 +233,10 @@ fn schema_problem(schema: &serde_json::Value, patterns: &mut Patterns) -> Result
     evaluations(schema).map(drop)
 }
 
+fn max_age() -> Type<u64> {
+    duration_in("1s", "3650d")
+}
+
 fn sha256(text: &str) -> Result<String, String> {
     let fine = text.len() == 64 && text.chars().all(|c| c.is_ascii_hexdigit());
     if fine {
@@ -253,10 +262,12 @@ fields! {
         present: bool = flag(),
         /// The response must not have the header.
         absent: bool = flag(),
+        /// The value must be a time that is at most this long ago, as in Last-Modified.
+        max_age: Option<u64> = max_age(),
     }
     rules [Rule::one_of(
         "assertion",
-        &["equals", "contains", "matches", "notMatches", "present: true", "absent: true"],
+        &["equals", "contains", "matches", "notMatches", "present: true", "absent: true", "maxAge"],
     )]
 }
 
@@ -269,6 +280,7 @@ pub(super) fn header_assertion(f: HeaderFields, _: &mut ValidationErrors) -> Hea
         f.not_matches.map(Assertion::NotMatches),
         f.present.then_some(Assertion::Present(true)),
         f.absent.then_some(Assertion::Absent(true)),
+        f.max_age.map(Assertion::MaxAgeUs),
     ];
     HeaderAssertion { name: f.name, assertion: all.into_iter().flatten().next() }
 }

@@ -1,5 +1,6 @@
 //! Defines `http:` of a probe: one request, or several requests in order.
 
+use probity_proto::http_options::RUN_ID;
 use probity_proto::v1::*;
 
 use super::assertion::json_path;
@@ -8,6 +9,8 @@ use super::http_request::{RequestFields, request, texts};
 use super::tls;
 use crate::credentials::secret;
 use crate::define::*;
+use crate::made_nodes::has_text;
+use crate::read::At;
 
 /// Limit for the number of requests in one HTTP probe. It also limits how many values a probe can
 /// capture from one response for use in later requests.
@@ -96,6 +99,27 @@ pub(super) fn http(f: HttpFields, errors: &mut ValidationErrors) -> HttpCheck {
         compression: f.compression,
         max_body_bytes: f.max_body_bytes,
         max_decompressed_bytes: f.max_decompressed_bytes,
+        has_run_id: false,
+    }
+}
+
+/// Lets the prober fill in `$(run.id)`, if the probe's own text has it. A discovered target cannot.
+pub(super) fn enable_run_id(spec: &mut ProbeSpec, at: &At<'_>, errors: &mut ValidationErrors) {
+    let reference = format!("$({RUN_ID})");
+    if !has_text(at.node, &reference) {
+        return;
+    }
+    let kind = spec.kind.as_mut().and_then(|kind| kind.kind.as_mut());
+    let is_filled = if let Some(check_kind::Kind::Http(check)) = kind {
+        check.has_run_id = true;
+        let auths = check.auth.iter().chain(check.steps.iter().flat_map(|step| &step.auth));
+        !format!("{:?}{:?}", check.tls, Vec::from_iter(auths)).contains(&reference)
+    } else {
+        false
+    };
+    if !is_filled {
+        let hint = "it works in the url, headers, body, form, json and expect of an HTTP request";
+        errors.warn(&at.path, at.place(), &format!("{reference} is not filled in here"), hint);
     }
 }
 
@@ -164,6 +188,9 @@ fields! {
         request: HttpStep = inline(request),
         /// Values to capture for later requests, by name.
         capture: Vec<Capture> = captures(),
+        /// Send the request after a failure too, to clean up. It is skipped if a capture that it
+        /// sends is missing. The other requests before it get three quarters of the timeout.
+        always: bool = flag().or("false"),
     }
 }
 
@@ -176,7 +203,7 @@ fn requests(all: Vec<StepFields>, errors: &mut ValidationErrors) -> Vec<HttpStep
         uncaptured_expectations(&f.here.at(), &captured, errors);
         captured.extend(f.capture.iter().map(|capture| capture.name.clone()));
         let name = f.name.unwrap_or_else(|| format!("request {number}"));
-        HttpStep { name, captures: f.capture, ..f.request }
+        HttpStep { name, captures: f.capture, always: f.always, ..f.request }
     };
     (1..).zip(all).map(lower).collect()
 }

@@ -25,7 +25,8 @@ const BODIES: &[&str] = &["body", "form", "json", "bodyFile"];
 
 fields! {
     pub(super) struct RequestFields {
-        /// URL of the request.
+        /// URL of the request. Here and in the headers, the body and expect, $(run.id) is a random
+        /// text that changes with each run.
         url: String = target_or("https://example.com/"),
         /// Method of the request.
         method: Option<String> = word(&["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"])
@@ -206,6 +207,9 @@ fields! {
         scopes: Vec<String> = list(text()),
         /// Additional parameters of the token request, such as audience.
         parameters: Vec<Header> = form(),
+        /// TLS options of the token request. By default, it uses those of the probe for the
+        /// request's own host, and only their ca for another host.
+        tls: Option<TlsOptions> = super::tls::options(),
     }
 }
 
@@ -216,6 +220,7 @@ fn oauth2(f: OAuth2Fields, _: &mut ValidationErrors) -> OAuth2ClientCredentials 
         client_secret_ref: f.client_secret,
         scopes: f.scopes,
         parameters: f.parameters,
+        tls: f.tls.map(Box::new),
     }
 }
 

@@ -307,6 +307,7 @@ fn probe(mut f: ProbeFields, errors: &mut ValidationErrors) -> Option<ProbeSpec>
         secrets: Vec::new(),
         fills_expectations: false,
     };
+    http::enable_run_id(&mut spec, &here.at(), errors);
     target_references::enable(&mut spec, here.at().node);
     spec.secrets = secrets::names(&spec, &here.at(), errors);
     push::complete(&mut spec);

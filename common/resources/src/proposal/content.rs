@@ -89,7 +89,7 @@ fn any_of(any: &str) -> String {
 /// A pattern for a text. Its references stay, and are escaped when they are filled in.
 fn literal(text: &str) -> String {
     static REFERENCE: LazyLock<Regex> =
-        LazyLock::new(|| pattern(r"\\\$\\\((target|captures)\\\.[^()]+\)"));
+        LazyLock::new(|| pattern(r"\\\$\\\((target|captures|run)\\\.[^()]+\)"));
     let restore = |found: &regex::Captures<'_>| unescaped(&found[0]);
     REFERENCE.replace_all(&regex::escape(text), restore).into_owned()
 }

@@ -11,7 +11,6 @@ mod places;
 mod slo_policy;
 mod subject;
 
-use probity_proto::certificates::margin_s;
 use probity_proto::probe_kind::ProbeKind;
 use probity_proto::text::{printable, shorten};
 use probity_proto::units::{format_duration, parse_duration};
@@ -42,6 +41,9 @@ const GROWTH: u64 = 10;
 const NOTE_CHARS_MAX: usize = 200;
 /// The note in the file of a target that was typed without a scheme, and failed over HTTPS.
 pub const GUESSED_HTTPS: &str = "If it has only plain HTTP, write http:// before it.";
+/// The line of the alert for the expiry of a certificate.
+pub const CERTIFICATE_ALERT: &str =
+    "  - certificateExpiresWithin: auto  # 14d, or a quarter of a shorter lifetime";
 const MYSQL_BLOCKS: &str = "MySQL and MariaDB block a host after 100 connections without a login, \
     also for its other clients. Set max_connect_errors=4294967295 on the server, or probe a health \
     URL that uses the database.";
@@ -75,8 +77,12 @@ pub struct Sample {
     pub remark: String,
     /// What the body was.
     pub content: Content,
-    /// The whole validity of the server's certificate.
-    pub certificate_lifetime_s: Option<i64>,
+    /// Whether the run got no connection to the target.
+    pub is_unreachable: bool,
+    /// The header which says that a cache has sent the response.
+    pub cache_header: Option<String>,
+    /// What the server of a good run said when it rejected the probe.
+    pub rejection: Option<String>,
 }
 
 impl Sample {
@@ -261,6 +267,18 @@ impl Draft {
                     .to_owned(),
             );
         }
+        if let Some(header) = good.iter().find_map(|sample| sample.cache_header.as_deref()) {
+            let mark = if subject.url().contains('?') { '&' } else { '?' };
+            self.notes.push(format!(
+                "A cache sent the response ({}), so the probe can stay good while the origin is \
+                 down. Append {mark}fresh=$(run.id) to the target in the file, or add a URL that \
+                 is not cached.",
+                one_line(header)
+            ));
+        }
+        if let Some(said) = good.iter().find_map(|sample| sample.rejection.as_deref()) {
+            self.notes.push(rejection_note(subject.parts.scheme, &one_line(said)));
+        }
     }
 
     fn describe_domain(&mut self, samples: &[Sample]) {
@@ -355,26 +373,40 @@ impl Draft {
         self.add("alerts:");
         self.add("  - downFor: 1m");
         self.lines.extend(slow_alert.clone());
-        // A `tls` probe is down by then, and a plain URL has a certificate only after a redirect.
-        let lifetime_s = match subject.parts.scheme {
-            "tls" | "http" => None,
-            _ => good.iter().filter_map(|sample| sample.certificate_lifetime_s).min(),
-        };
-        if let Some(margin_s) = lifetime_s.map(|s| margin_s(s.saturating_add(1)) as u64) {
-            let unit_s = [86_400, 3_600, 60].into_iter().find(|s| margin_s >= 2 * s).unwrap_or(1);
-            let margin = format_duration(margin_s / unit_s * unit_s * 1_000_000);
-            self.add(format!("  - certificateExpiresWithin: {margin}"));
+        // A `tls` probe needs no such alert, because it is down by then.
+        let kind = subject.check().kind.as_ref().and_then(|kind| kind.kind.as_ref());
+        let has_tls = !subject.check().invert
+            && kind.is_some_and(|kind| kind.description().tls_use().may_have_certificate);
+        if has_tls && subject.kind() != ProbeKind::Tls {
+            self.add(CERTIFICATE_ALERT);
         }
-        let when = match (
-            slow_alert.is_some(),
-            lifetime_s.is_some() || subject.parts.kind == ProbeKind::Tls,
-        ) {
+        let when = match (slow_alert.is_some(), has_tls) {
             (true, true) => "down, slow, or the certificate ends soon",
             (true, false) => "down or slow",
             (false, true) => "down, or the certificate ends soon",
             (false, false) => "down",
         };
         self.summary.push(format!("alerts when {when}"));
+    }
+}
+
+/// Says what follows from a rejection that counts as good, and how to avoid it.
+fn rejection_note(scheme: &str, said: &str) -> String {
+    match scheme {
+        "redis" | "rediss" => "Redis asks for a password first, so the probe stays good while \
+            Redis loads its data. To see that, change the target to tcp://HOST:PORT (for TLS, with \
+            ?tls), and write tcp: {send: \"AUTH $(secrets.NAME)\\r\\nPING\\r\\n\", expect: \
+            '\\+PONG'}."
+            .to_owned(),
+        "postgres" | "postgresql" => format!(
+            "The server rejects the probe, which counts as good, and logs an error for each run: \
+             {said}. To avoid that, name a user that may connect: {scheme}://USER@HOST/DATABASE, \
+             with ?starttls=postgres if the server demands TLS."
+        ),
+        _ => format!(
+            "The server ends the connection, which counts as good: {said}. To test more, add \
+             credentials, and a message to expect (`probity explain probe.spec.websocket`)."
+        ),
     }
 }
 

@@ -175,6 +175,7 @@ fn thresholds(state: &State, namespace: &str, probe: &str, spec: &ProbeSpec) -> 
         Some(
             Condition::DownForUs(_)
             | Condition::CertificateExpiresWithinUs(_)
+            | Condition::OverdueRenewal(_)
             | Condition::WarningForUs(_),
         )
         | None => 0,

@@ -34,7 +34,11 @@ pub(super) fn horizon_us(Sandbox(state): &Sandbox) -> u64 {
             windows.extend(probe.alerts.iter().map(|alert| match alert.condition {
                 Some(Condition::DownForUs(for_us)) => for_us,
                 Some(Condition::SlowerThan(slow)) => slow.window_us,
-                Some(Condition::CertificateExpiresWithinUs(_) | Condition::WarningForUs(_))
+                Some(
+                    Condition::CertificateExpiresWithinUs(_)
+                    | Condition::OverdueRenewal(_)
+                    | Condition::WarningForUs(_),
+                )
                 | None => 0,
             }));
         } else if let Some(Spec::Slo(slo)) = &resource.spec {

@@ -24,6 +24,9 @@ use crate::slo::{detection_time, policy};
 use crate::state::{State, slos};
 use crate::table::{Key, path_key};
 
+/// How early `certificateExpiresWithin: auto` fires for a certificate with a long lifetime.
+const RENEWAL_MARGIN_US: u64 = probity_proto::certificates::DEFAULT_DAYS as u64 * 86_400_000_000;
+
 /// A forecast has at most this many probers of one zone.
 const ZONE_PROBERS_MAX: usize = 20;
 
@@ -219,6 +222,7 @@ impl Side {
             let (way, us) = match (condition, missed_us) {
                 (Condition::DownForUs(us), Some(missed_us)) => (Way::Down, missed_us + us),
                 (Condition::CertificateExpiresWithinUs(us), _) => (Way::Expiry, *us),
+                (Condition::OverdueRenewal(_), _) => (Way::Expiry, RENEWAL_MARGIN_US),
                 (Condition::WarningForUs(us), _) => (Way::Warning, probe.interval_us + us),
                 (Condition::DownForUs(_) | Condition::SlowerThan(_), _) => continue,
             };

@@ -79,4 +79,9 @@ rules! {
     Reach = 7;
     /// A vote stores the HTTP status of its latest run. No decision reads it.
     HttpStatus = 7;
+    /// Certificate alerts know the host and the lifetime, and a probe with a client certificate has
+    /// a ticket for its expiry.
+    Certificates = 7;
+    /// A prober that announces the newer options of HTTP probes causes a new placement.
+    HttpOptions = 7;
 }

@@ -8,6 +8,7 @@ use probity_proto::v1::{
 use probity_resources::proposal::pattern_words;
 use serde_json::Value;
 
+use super::age;
 use super::page::Page;
 use crate::run::Failure;
 use crate::run::patterns::{Patterns, is_match};
@@ -93,6 +94,11 @@ fn header(
         }
         Some(Assertion::Present(_)) => (!values.is_empty(), "want any value".to_owned()),
         Some(Assertion::Absent(_)) => (values.is_empty(), "want none".to_owned()),
+        Some(Assertion::MaxAgeUs(max_us)) => {
+            let text = String::from_utf8_lossy(values.first().copied().unwrap_or_default());
+            let problem = age::problem(&text, *max_us, jiff::Timestamp::now());
+            (problem.is_none(), problem.unwrap_or_default())
+        }
         None => return Ok(()),
     };
     if holds {
@@ -268,6 +274,10 @@ fn json_path(
     if found.is_empty() {
         return body_mismatch(format!("{path} is not in the body"));
     }
+    if comparison == JsonComparison::MaxAge {
+        let max_us = wanted.as_u64().unwrap_or_default();
+        return found.into_iter().try_for_each(|value| json_age(path, value, max_us));
+    }
     for value in found {
         let in_order = |is_in_order: fn(&f64, &f64) -> bool| {
             let in_quotes = || value.as_str()?.trim().parse().ok().filter(|n: &f64| n.is_finite());
@@ -275,8 +285,11 @@ fn json_path(
             numbers.is_some_and(|(value, wanted)| is_in_order(&value, &wanted))
         };
         let fits = match comparison {
-            // `Absent` and `Count` were handled above, and `Exists` only needs a value.
-            JsonComparison::Exists | JsonComparison::Absent | JsonComparison::Count => true,
+            // `Exists` only needs a value, and the others were handled above.
+            JsonComparison::Exists
+            | JsonComparison::Absent
+            | JsonComparison::Count
+            | JsonComparison::MaxAge => true,
             JsonComparison::Equals => equal(value, &wanted),
             JsonComparison::NotEquals => !equal(value, &wanted),
             JsonComparison::Matches => match (value, wanted.as_str()) {
@@ -304,6 +317,14 @@ fn json_path(
     Ok(())
 }
 
+fn json_age(path: &str, value: &Value, max_us: u64) -> Result<(), Failure> {
+    let json = value.to_string();
+    match age::problem(value.as_str().unwrap_or(&json), max_us, jiff::Timestamp::now()) {
+        Some(problem) => body_mismatch(format!("{path} is {}, {problem}", excerpt(&json))),
+        None => Ok(()),
+    }
+}
+
 /// Compares numbers by value, so that 1 equals 1.0.
 fn equal(a: &Value, b: &Value) -> bool {
     match (a.as_f64(), b.as_f64()) {
@@ -316,7 +337,7 @@ fn comparison_text(comparison: JsonComparison) -> &'static str {
     match comparison {
         JsonComparison::NotEquals => "not",
         JsonComparison::Below => "below",
-        JsonComparison::AtMost => "at most",
+        JsonComparison::AtMost | JsonComparison::MaxAge => "at most",
         JsonComparison::Above => "above",
         JsonComparison::AtLeast => "at least",
         JsonComparison::Matches => "a match of",

@@ -42,15 +42,16 @@ async fn authorization(
             basic(&username, &attempt.secret(&b.password_secret_ref, to).await?)
         }
         // Boxed, so that other requests do not need the memory of a request for a token.
-        http_auth::Auth::Oauth2(o) => {
-            secret_value(format!("Bearer {}", Box::pin(oauth::token(attempt, shared, o)).await?))
-                .map_err(|_| {
-                    Failure::new(
-                        Reason::AuthError,
-                        format!("the token from {} is not valid in a header", o.token_url),
-                    )
-                })
-        }
+        http_auth::Auth::Oauth2(o) => secret_value(format!(
+            "Bearer {}",
+            Box::pin(oauth::token(attempt, shared, step, o)).await?
+        ))
+        .map_err(|_| {
+            Failure::new(
+                Reason::AuthError,
+                format!("the token from {} is not valid in a header", o.token_url),
+            )
+        }),
     }
     .map(Some)
 }

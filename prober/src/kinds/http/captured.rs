@@ -11,18 +11,21 @@ use crate::run::Failure;
 use crate::run::capture::Captures;
 use crate::run::insert::Place;
 
-/// Returns the assertions with each `$(captures.NAME)` replaced.
+/// Returns the assertions with each `$(captures.NAME)` replaced. `in_body` has the values as the
+/// body would write them.
 pub(super) fn expectations<'e>(
     expect: &'e HttpExpect,
     captures: &Captures,
+    in_body: &Captures,
 ) -> Result<Cow<'e, HttpExpect>, Failure> {
     if captures.is_empty() {
         return Ok(Cow::Borrowed(expect));
     }
-    let fill = |text: &mut String, place: Place| {
+    let fill_from = |text: &mut String, place: Place, captures| {
         *text = place.fill(text, captures, &[])?.into_owned();
         Ok::<(), Failure>(())
     };
+    let fill = |text: &mut String, place| fill_from(text, place, in_body);
     let mut expect = expect.clone();
     for assertion in expect.body.iter_mut().filter_map(|one| one.assertion.as_mut()) {
         match assertion {
@@ -42,13 +45,14 @@ pub(super) fn expectations<'e>(
             Body::Sha256(_) => {}
         }
     }
+    let fill = |text: &mut String, place| fill_from(text, place, captures);
     for assertion in expect.headers.iter_mut().filter_map(|one| one.assertion.as_mut()) {
         match assertion {
             Header::Equals(text) => fill(text, Place::Text)?,
             Header::Matches(text) | Header::NotMatches(text) | Header::MatchesIfPresent(text) => {
                 fill(text, Place::Pattern)?;
             }
-            Header::Present(_) | Header::Absent(_) => {}
+            Header::Present(_) | Header::Absent(_) | Header::MaxAgeUs(_) => {}
         }
     }
     Ok(Cow::Owned(expect))

@@ -7,7 +7,8 @@ use bytes::Bytes;
 use http::{StatusCode, Uri};
 use hyper::client::conn::http2;
 use hyper_util::rt::TokioIo;
-use probity_proto::v1::{HttpVersion, Reason};
+use probity_proto::certificates::first_expiry_s;
+use probity_proto::v1::{CertificateOwner, HttpVersion, Reason};
 use prost::Message;
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
@@ -23,7 +24,7 @@ use super::pool::{Driver, Opened, Pool, PooledConnection, Sender};
 use super::quic::QuicConnection;
 use super::request::{Draft, basic};
 use super::step::{Answer, Shared, Step, unix_time};
-use super::tokens::Tokens;
+use super::tokens::{TokenKey, Tokens};
 use super::url::Endpoint;
 use crate::net::TcpConnection;
 use crate::net::proxy::{self, Tunnel};
@@ -132,15 +133,21 @@ impl Exchange<'_> {
         // A new client would refuse a certificate that has expired since the handshake.
         let is_valid = |kept: &PooledConnection| {
             let now_s = jiff::Timestamp::now().as_second();
-            self.shared.tls.skip_verify
-                || kept.opened.certificate_expires_s.is_none_or(|s| now_s <= s)
+            let server_s = first_expiry_s(&kept.opened.certificates);
+            self.shared.tls.skip_verify || server_s.is_none_or(|s| now_s <= s)
         };
-        if let Some(kept) = kept.filter(is_valid) {
+        // A new handshake uses a renewed client certificate, which ends its ticket.
+        let has_fresh_client = |kept: &PooledConnection| {
+            let now_s = jiff::Timestamp::now().as_second();
+            let mut all = kept.opened.certificates.iter();
+            all.all(|one| one.owner() == CertificateOwner::Server || now_s < one.due_s())
+        };
+        if let Some(kept) = kept.filter(is_valid).filter(has_fresh_client) {
             attempt.peer.clone_from(&kept.peer);
             attempt.needs.last = Need::AnyOf(kept.peer.parse().into_iter().collect());
             attempt.own_work.include(&kept.opened.work);
             attempt.oddities.extend(&kept.opened.oddities);
-            attempt.note_expiry(kept.opened.certificate_expires_s);
+            attempt.certificates.extend_from_slice(&kept.opened.certificates);
             attempt.fact("http.connection.reused", "true");
             attempt.phases.begin("request");
             match self.send(attempt, kept.sender).await {
@@ -178,6 +185,7 @@ impl Exchange<'_> {
         version: HttpVersion,
         key: Option<Vec<u8>>,
     ) -> Result<Answer, Error> {
+        let earlier = attempt.certificates.len();
         let opened = open_connection(attempt, self.shared, endpoint, version).await?;
         attempt.phases.begin("request");
         let work = attempt.own_work.clock.clone();
@@ -190,10 +198,9 @@ impl Exchange<'_> {
         {
             return Err(failure.into());
         }
-        let expiry = attempt.known("tls.server.chain.not_after").filter(|_| endpoint.secure);
-        let certificate_expires_s = expiry.and_then(|seconds| seconds.parse().ok());
+        let certificates = attempt.certificates[earlier..].to_vec();
         let oddities = attempt.fallback.oddities();
-        let opened = Opened { _driver: driver, work, oddities, certificate_expires_s };
+        let opened = Opened { _driver: driver, work, oddities, certificates };
         self.return_to_pool(attempt, key, opened, done)
     }
 
@@ -233,9 +240,11 @@ impl Exchange<'_> {
         {
             return Ok((answer, None));
         }
-        if parts.status == StatusCode::UNAUTHORIZED {
-            let auth = self.step.and_then(|s| s.auth);
-            attempt.context.states.get::<Tokens>().forget(attempt.namespace, auth);
+        if parts.status == StatusCode::UNAUTHORIZED
+            && let Some(key) =
+                self.step.and_then(|step| TokenKey::of(attempt.namespace, check, step))
+        {
+            attempt.context.states.get::<Tokens>().forget(&key);
         }
         if let Some(expect) = self.step.and_then(|s| s.expect)
             && let Err(failure) = assert::status(expect, parts.status.as_u16())

@@ -1,6 +1,7 @@
 //! HTTP probes: one request, or several in order. They open their connections themselves, so that
 //! each phase can be measured.
 
+mod age;
 pub(crate) mod assert;
 mod auth;
 mod body;
@@ -11,6 +12,7 @@ mod connect;
 mod cookies;
 mod error;
 mod error_page;
+mod extract;
 pub(super) mod http1;
 #[cfg(feature = "http3")]
 mod http3;
@@ -26,20 +28,27 @@ mod tokens;
 pub(crate) mod url;
 
 use http::{HeaderValue, Method, Uri};
-use probity_proto::v1::{Capture, HttpCheck, HttpExpect, Reason, TlsOptions, body_assertion};
+use probity_proto::http_options::RUN_ID;
+use probity_proto::lower;
+use probity_proto::units::format_duration;
+use probity_proto::v1::{
+    Capture, HttpCheck, HttpExpect, HttpStep, Reason, TlsOptions, body_assertion,
+};
 use serde_json::Value;
+use tokio::time::{Instant, timeout_at};
 
 use crate::run::body_budget::FREE_BYTES;
-use crate::run::capture::Captures;
+use crate::run::capture::{Captured, Captures};
 use crate::run::insert::Place;
 use crate::run::memory::reserve_json;
-use crate::run::patterns::{Patterns, to_utf8};
+use crate::run::patterns::Patterns;
 use crate::run::{Attempt, Failure, Oddity};
 pub(super) use error::{HEAD_BYTES_MAX, failure};
+use extract::capture;
 pub(crate) use page::Page;
 pub(crate) use step::Answer;
 use step::{Shared, Step, tls_for_another_host};
-use tokens::Tokens;
+use tokens::{TokenKey, Tokens};
 
 /// The largest body that is checked on the run's own thread. Larger ones use another thread.
 const INLINE_BODY_BYTES_MAX: usize = FREE_BYTES as usize;
@@ -52,17 +61,98 @@ async fn run(attempt: &mut Attempt<'_>, check: &HttpCheck) -> Result<(), Failure
     let default = TlsOptions::default();
     let shared = Shared::of(check, check.tls.as_deref().unwrap_or(&default));
     let mut captures = Captures::default();
+    if check.has_run_id {
+        captures.store(RUN_ID, Value::from(format!("{:016x}", rand::random::<u64>())))?;
+    }
     if check.steps.is_empty() {
         return run_step(attempt, shared, check.into(), &mut captures).await;
     }
-    for step in &check.steps {
-        let named = |f: Failure| Failure { message: format!("{}: {}", step.name, f.message), ..f };
+    // A request that hangs must leave time for the clean-up.
+    let start = Instant::now();
+    let usual_end = start + attempt.deadline.duration_since(start) * 3 / 4;
+    for (i, step) in check.steps.iter().enumerate() {
+        let later = &check.steps[i + 1..];
         // If this request gets no answer, the run must not report that of the one before.
         attempt.facts.retain(|(name, _)| !name.starts_with("http.response."));
-        run_step(attempt, shared, step.into(), &mut captures).await.map_err(named)?;
+        let has_clean_up = later.iter().any(|step| step.always);
+        let done = if has_clean_up {
+            let end =
+                if step.always { clean_up_end(attempt, &check.steps[i..]) } else { usual_end };
+            Box::pin(run_until(attempt, shared, step, &mut captures, (start, end))).await
+        } else {
+            run_step(attempt, shared, step.into(), &mut captures).await
+        };
+        if let Err(mut failure) = done {
+            failure.message = format!("{}: {}", step.name, failure.message);
+            if has_clean_up {
+                failure.message += &Box::pin(clean_up(attempt, shared, later, captures)).await;
+            }
+            return Err(failure);
+        }
     }
     attempt.fact("http.requests", check.steps.len().to_string());
     Ok(())
+}
+
+/// When the first of these requests must end. Those with `always` share the remaining time, and
+/// leave a little of it, so that the attempt's own timeout does not replace an earlier failure.
+fn clean_up_end(attempt: &Attempt<'_>, steps: &[HttpStep]) -> Instant {
+    let count = steps.iter().filter(|step| step.always).count().max(1) as u32;
+    let now = Instant::now();
+    now + attempt.deadline.duration_since(now) * 9 / 10 / count
+}
+
+/// Like [`run_step`], within a span of time.
+async fn run_until(
+    attempt: &mut Attempt<'_>,
+    shared: Shared<'_>,
+    step: &HttpStep,
+    captures: &mut Captures,
+    (start, end): (Instant, Instant),
+) -> Result<(), Failure> {
+    if let Ok(done) = timeout_at(end, run_step(attempt, shared, step.into(), captures)).await {
+        return done;
+    }
+    let (reason, phase) = attempt.phases.timeout();
+    attempt.phases.alias(None);
+    let limit = format_duration(((end - start).as_millis() as u64).next_multiple_of(10) * 1_000);
+    let timed_out = Failure::new(reason, format!("no response within {limit} in {phase}"));
+    Err(attempt.overloaded_by_waiting().unwrap_or(timed_out))
+}
+
+/// Sends the requests with `always` after a failure. The run goes on describing that failure, so
+/// this returns only an addition to its message.
+async fn clean_up(
+    attempt: &mut Attempt<'_>,
+    shared: Shared<'_>,
+    steps: &[HttpStep],
+    mut captures: Captures,
+) -> String {
+    let phases = attempt.phases.mark();
+    let found =
+        (attempt.peer.clone(), attempt.facts.clone(), attempt.trail.clone(), attempt.needs.clone());
+    let mut addition = String::new();
+    for (i, step) in steps.iter().enumerate() {
+        if !step.always || lacks_capture(step, &captures) {
+            continue;
+        }
+        let span = (Instant::now(), clean_up_end(attempt, &steps[i..]));
+        if let Err(failure) = run_until(attempt, shared, step, &mut captures, span).await {
+            addition += &format!("; {} failed too: {}", step.name, failure.message);
+        }
+    }
+    (attempt.peer, attempt.facts, attempt.trail, attempt.needs) = found;
+    attempt.phases.rewind(&phases);
+    addition
+}
+
+/// Whether a request would send a value that no earlier one has captured.
+fn lacks_capture(step: &HttpStep, captures: &Captures) -> bool {
+    let values = step.headers.iter().chain(&step.form).map(|pair| &pair.value);
+    let texts = values.chain([&step.url, &step.body, &step.json_body]);
+    texts.flat_map(|text| lower::references(text)).any(|reference| {
+        reference.strip_prefix("captures.").is_some_and(|name| captures.get(name).is_none())
+    })
 }
 
 /// Sends the only request of a check, follows its redirects, and checks only the status.
@@ -79,17 +169,24 @@ async fn run_step(
     step: Step<'_>,
     captures: &mut Captures,
 ) -> Result<(), Failure> {
-    let mut has_old_token =
-        attempt.context.states.get::<Tokens>().has(attempt.namespace, step.auth);
+    let tokens = attempt.context.states.get::<Tokens>();
+    let key = TokenKey::of(attempt.namespace, shared.check, step);
+    let mut old_token = key.filter(|key| tokens.get(key).is_some());
     let answer = loop {
-        match send_with_redirects(attempt, shared, step, captures).await {
-            // A token can end early. Only the refusal of a new one is a failure.
-            Err(Failure { http_status: 401, .. }) if has_old_token => has_old_token = false,
-            sent => break sent?,
+        let sent = send_with_redirects(attempt, shared, step, captures).await;
+        // A token can end early. Only the rejection of a new one is a failure.
+        match (&sent, old_token.take()) {
+            (Err(Failure { http_status: 401, .. }), Some(_)) => {}
+            (Err(Failure { http_status: 403, .. }), Some(key)) if tokens.forget_forbidden(&key) => {
+            }
+            _ => break sent?,
         }
     };
+    let is_html = !captures.is_empty() && Page::new(&answer.headers, &answer.body).is_html();
+    let as_html = is_html.then(|| captures.as_html());
     let default = HttpExpect::default();
-    let expect = &*captured::expectations(step.expect.unwrap_or(&default), captures)?;
+    let expect = step.expect.unwrap_or(&default);
+    let expect = &*captured::expectations(expect, captures, as_html.as_ref().unwrap_or(captures))?;
     assert::version(expect, answer.version)?;
     assert::headers(&attempt.context.patterns, expect, &answer.headers)?;
     if assert::without_bom(&answer.body).len() < answer.body.len() && reads_json(step, expect) {
@@ -97,14 +194,19 @@ async fn run_step(
     }
     let mut answer = check_body(attempt, shared.check, expect, answer).await?;
     for capture in step.captures {
+        let as_html = (is_html && capture.header.is_empty()).then(|| captures.as_html());
+        let known = as_html.as_ref().unwrap_or(captures);
         let capture = &Capture {
-            json_path: Place::JsonPath.fill(&capture.json_path, captures, &[])?.into_owned(),
-            pattern: Place::Pattern.fill(&capture.pattern, captures, &[])?.into_owned(),
+            json_path: Place::JsonPath.fill(&capture.json_path, known, &[])?.into_owned(),
+            pattern: Place::Pattern.fill(&capture.pattern, known, &[])?.into_owned(),
             ..capture.clone()
         };
         let value;
         (value, answer) = capture_value(attempt, capture, answer).await?;
-        hide_captured_value(attempt, &value);
+        hide_captured_value(attempt, &value.value);
+        if let Some(written) = &value.in_html {
+            hide_captured_value(attempt, &written.as_str().into());
+        }
         captures.store(&capture.name, value)?;
     }
     Ok(())
@@ -159,7 +261,7 @@ async fn capture_value(
     attempt: &mut Attempt<'_>,
     wanted: &Capture,
     answer: Answer,
-) -> Result<(Value, Answer), Failure> {
+) -> Result<(Captured, Answer), Failure> {
     let context = attempt.context;
     if answer.body.len() <= INLINE_BODY_BYTES_MAX {
         return capture(&context.patterns, wanted, &answer).map(|value| (value, answer));
@@ -285,52 +387,6 @@ async fn send_with_redirects(
             return Err(Failure::new(Reason::RedirectLoop, format!("redirected to {uri} again")));
         }
     }
-}
-
-fn capture(patterns: &Patterns, capture: &Capture, answer: &Answer) -> Result<Value, Failure> {
-    let missing = |what: String| {
-        Failure::new(
-            Reason::CaptureMissing,
-            format!("nothing to capture as {:?}: {what}", capture.name),
-        )
-    };
-    let page = Page::new(&answer.headers, &answer.body);
-    let values = if !capture.json_path.is_empty() {
-        let document = probity_resources::json::parse(assert::without_bom(page.data()))
-            .map_err(|e| missing(format!("the body is not JSON: {e}")))?;
-        let path = patterns.path(&capture.json_path)?;
-        let found =
-            path.query(&document).map_err(|e| missing(format!("{} {e}", capture.json_path)))?;
-        let first = found
-            .first()
-            .ok_or_else(|| missing(format!("{} selects nothing", capture.json_path)))?;
-        vec![(*first).clone()]
-    } else if !capture.header.is_empty() {
-        let all = answer.headers.get_all(&capture.header).iter();
-        let mut all: Vec<Value> =
-            all.map(|value| String::from_utf8_lossy(value.as_bytes()).into()).collect();
-        if capture.header.eq_ignore_ascii_case("set-cookie") {
-            all.extend(answer.redirect_cookies.iter().cloned().map(Value::String));
-        }
-        all
-    } else {
-        vec![Value::Null]
-    };
-    let first = values.first().ok_or_else(|| missing(format!("no header {:?}", capture.header)))?;
-    if capture.pattern.is_empty() {
-        return Ok(first.clone());
-    }
-    let pattern = patterns.regex(&capture.pattern)?;
-    let search = |text: &[u8]| {
-        let found = pattern.captures(text)?;
-        Some(Value::from(String::from_utf8_lossy(found.get(1).or(found.get(0))?.as_bytes())))
-    };
-    let found = values.iter().find_map(|value| match value {
-        Value::Null => search(&to_utf8(page.data())).or_else(|| search(page.bytes)),
-        Value::String(text) => search(text.as_bytes()),
-        other => search(other.to_string().as_bytes()),
-    });
-    found.ok_or_else(|| missing(format!("{:?} does not match", capture.pattern)))
 }
 
 /// Entry point for tests/fuzz: decompresses the bytes as a response body. The first byte selects

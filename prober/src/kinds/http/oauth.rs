@@ -4,18 +4,17 @@
 //! The token server is not the target. So its failures have the reason `auth_error`, in the phase
 //! `auth`.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use probity_proto::v1::{
-    Header, HttpCheck, HttpExpect, OAuth2ClientCredentials, Reason, TlsOptions,
+    CertificateOwner, Header, HttpCheck, HttpExpect, OAuth2ClientCredentials, Reason,
 };
 use probity_rpc::oauth::{self, Grant};
 use tokio::time::Instant;
 
 use super::request::{Content, Draft};
 use super::step::{Shared, Step};
-use super::tokens::{Token, Tokens, cache_key};
+use super::tokens::{Token, TokenKey, Tokens};
 use super::{connect, url};
 use crate::run::capture::Captures;
 use crate::run::insert::Place;
@@ -27,10 +26,11 @@ const ANSWER_BYTES_MAX: u64 = 64 * 1024;
 /// target.
 const RENEWAL_MARGIN: Duration = Duration::from_secs(10);
 
-/// Returns a cached or new token for these credentials.
+/// Returns a cached or new token for the credentials of a request.
 pub(super) async fn token(
     attempt: &mut Attempt<'_>,
     shared: Shared<'_>,
+    step: Step<'_>,
     credentials: &OAuth2ClientCredentials,
 ) -> Result<String, Failure> {
     let uri = url::parse(&credentials.token_url).ok();
@@ -42,9 +42,15 @@ pub(super) async fn token(
             attempt.secret(name, host).await?;
         }
     }
-    let tokens = &attempt.context.states.get::<Tokens>().0;
-    let key = cache_key(attempt.namespace, credentials);
-    if let Some(token) = tokens.get(&key).filter(|t| t.until > Instant::now()) {
+    let tls = shared.check.token_tls(credentials, step.url);
+    let shared = Shared { tls: shared.token_tls.unwrap_or(&tls), ..shared };
+    let tokens = attempt.context.states.get::<Tokens>();
+    let key = TokenKey::of(attempt.namespace, shared.check, step);
+    if let Some(token) = key.as_ref().and_then(|key| tokens.get(key)) {
+        if token.certificates.iter().any(|one| one.owner() == CertificateOwner::Client) {
+            attempt.secret(&shared.tls.client_certificate_secret_ref, host).await?;
+        }
+        attempt.certificates.extend_from_slice(&token.certificates);
         attempt.hidden.add(&token.secret);
         return Ok(token.secret.clone());
     }
@@ -66,7 +72,9 @@ pub(super) async fn token(
     })?;
     attempt.hidden.add(&token.secret);
     let value = token.secret.clone();
-    tokens.put(key, Arc::new(token));
+    if let Some(key) = key {
+        tokens.put(key, token);
+    }
     Ok(value)
 }
 
@@ -89,20 +97,19 @@ async fn fetch(
         expect: Some(&expect),
         ..Step::default()
     };
-    // The request uses the CA certificates, network options and proxy of the probe. Other options
-    // of the target do not apply to the token server.
-    let tls = TlsOptions { ca_pem: shared.tls.ca_pem.clone(), ..TlsOptions::default() };
+    // The request uses the network options and the proxy of the probe.
     let check = HttpCheck {
         proxy: shared.check.proxy.clone(),
         max_body_bytes: ANSWER_BYTES_MAX,
         ..HttpCheck::default()
     };
-    let shared = Shared { check: &check, tls: shared.token_tls.unwrap_or(&tls), ..shared };
+    let shared = Shared { check: &check, ..shared };
     let (host, captures) = (uri.host().unwrap_or_default(), Captures::default());
     let mut draft = build_request(attempt, shared, step, host).await?;
     let client_id = attempt.fill(&credentials.client_id, Place::Text, &captures, host).await?;
     draft.authorize(&client_id, secret)?;
     let asked_at = Instant::now();
+    let earlier = attempt.certificates.len();
     let mut answer = connect::exchange(attempt, shared, &uri, &mut draft, None).await?;
     if oauth::asks_for_other_place(answer.status.as_u16()) {
         let form = oauth::with_credentials(&form, &credentials.client_id, secret);
@@ -124,6 +131,7 @@ async fn fetch(
     Ok(Token {
         secret: answer.access_token,
         until: asked_at + answer.lifetime.saturating_sub(RENEWAL_MARGIN),
+        certificates: attempt.certificates[earlier..].to_vec(),
     })
 }
 

@@ -47,6 +47,10 @@ impl<'a> Page<'a> {
         self.headers.get_all(CONTENT_TYPE).iter().next_back().map_or(&[], |value| value.as_bytes())
     }
 
+    pub(super) fn is_html(&self) -> bool {
+        memmem::find(&self.content_type().to_ascii_lowercase(), b"html").is_some()
+    }
+
     fn declared(&self) -> Option<&'static Encoding> {
         let find = |pattern: &Regex, text: &[u8]| {
             let mut labels = pattern.captures_iter(text).filter_map(|found| found.get(1));
@@ -99,8 +103,7 @@ impl<'a> Page<'a> {
     /// Whether `finds` accepts an HTML page with `é` for `&eacute;`. A search for markup must not
     /// find text that the page has escaped.
     fn shows(&self, wanted: &str, finds: impl Fn(&[u8]) -> bool) -> bool {
-        let is_html = memmem::find(&self.content_type().to_ascii_lowercase(), b"html").is_some();
-        if !is_html || wanted.contains(['<', '>', '=']) {
+        if !self.is_html() || wanted.contains(['<', '>', '=']) {
             return false;
         }
         let text = String::from_utf8_lossy(self.text());

@@ -113,8 +113,8 @@ pub(super) struct Opened {
     pub(super) work: WorkClock,
     /// What was odd about the TLS handshake. Each run that uses the connection notes it.
     pub(super) oddities: Vec<crate::run::Oddity>,
-    /// When the server's chain expires, in Unix time.
-    pub(super) certificate_expires_s: Option<i64>,
+    /// The most urgent certificates of the handshake.
+    pub(super) certificates: Vec<probity_proto::v1::SeenCertificate>,
 }
 
 /// Open connections of probes with `reuse`. The key contains all settings that must be equal for

@@ -278,7 +278,7 @@ impl Attempt<'_> {
             }
         };
         let done = done.map(|connection| QuicConnection { connection, line: handshake.line });
-        self.check_quic_handshake(&handshake.shown, options, done)
+        self.check_quic_handshake(&handshake.shown, host, options, done)
     }
 }
 

@@ -17,7 +17,7 @@ use super::url::{self, Endpoint};
 use crate::failure::check_header_count;
 use crate::run::capture::Captures;
 use crate::run::insert::Place;
-use crate::run::{Attempt, Failure};
+use crate::run::{Attempt, Failure, USER_AGENT};
 use crate::secrets::Purpose;
 
 /// An HTTP request before its connection is chosen. The final request is built later, because its
@@ -56,10 +56,7 @@ impl Content {
     ) -> Result<Content, Failure> {
         check_header_count(step.headers.len())?;
         let mut headers = HeaderMap::with_capacity(8);
-        headers.insert(
-            header::USER_AGENT,
-            HeaderValue::from_static(concat!("probity/", env!("CARGO_PKG_VERSION"))),
-        );
+        headers.insert(header::USER_AGENT, HeaderValue::from_static(USER_AGENT));
         headers.insert(header::ACCEPT, HeaderValue::from_static("*/*"));
         headers.extend(attempt.trace_header());
         if !shared.check.compression.is_empty() {
@@ -181,7 +178,9 @@ impl Draft {
         request = if framed || to_proxy { request.uri(absolute()) } else { request.uri(&path) };
         let mut request = request.body(self.body.clone()).map_err(wrong)?;
         let mut headers = self.headers.clone();
-        headers.extend(self.cookie(uri).map(|cookie| (header::COOKIE, cookie)));
+        if let Some(cookie) = self.cookie(uri) {
+            headers.insert(header::COOKIE, cookie);
+        }
         // Resources reject credentials in a URL, but a redirect or a manual run can have them.
         if let Some((name, password)) = url::credentials(uri) {
             headers.entry(header::AUTHORIZATION).or_insert(basic(&name, &password)?);

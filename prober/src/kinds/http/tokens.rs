@@ -1,54 +1,82 @@
 //! Cached access tokens of OAuth 2.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use probity_proto::v1::{HttpAuth, OAuth2ClientCredentials, http_auth};
+use probity_proto::v1::{HttpCheck, SeenCertificate};
 use prost::Message;
 use tokio::time::Instant;
 
+use super::step::Step;
 use crate::cache::Cache;
 
 /// Maximum number of tokens in one generation of the cache. The cache keeps two generations: a
 /// young one and an old one.
 const TOKENS_MAX: usize = 1_024;
+/// Status 403 usually means a missing permission, which a new token does not change. Issuers limit
+/// or bill their tokens, so that status replaces a token only once in this time.
+const REPLACEMENT_PAUSE: Duration = Duration::from_secs(60);
 
-/// Cached tokens, by namespace and encoded credentials.
+/// The cached tokens.
 #[derive(Debug)]
-pub(super) struct Tokens(pub(super) Cache<Vec<u8>, Arc<Token>>);
+pub(super) struct Tokens {
+    tokens: Cache<TokenKey, Arc<Token>>,
+    /// When status 403 has last replaced a token.
+    replaced: Cache<TokenKey, Instant>,
+}
 
 /// An access token. The type has no `Debug`, so that logs cannot show it.
 pub(super) struct Token {
     pub(super) secret: String,
     pub(super) until: Instant,
+    /// The certificates of the token request. Each run reports them, so that alerts do not flap.
+    pub(super) certificates: Vec<SeenCertificate>,
+}
+
+/// Identifies a token. One namespace never gets a token that was fetched with the secret of
+/// another, and an issuer can bind a token to a client certificate.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(super) struct TokenKey(Vec<u8>);
+
+impl TokenKey {
+    /// `None` if the request does not use OAuth.
+    pub(super) fn of(namespace: &str, check: &HttpCheck, step: Step<'_>) -> Option<TokenKey> {
+        let credentials = step.auth?.oauth2()?;
+        let mut key = format!("{namespace} ").into_bytes();
+        key.extend(credentials.encode_length_delimited_to_vec());
+        key.extend(check.token_tls(credentials, step.url).client_certificate_secret_ref.bytes());
+        Some(TokenKey(key))
+    }
 }
 
 impl Default for Tokens {
     fn default() -> Tokens {
-        Tokens(Cache::new(TOKENS_MAX))
+        Tokens { tokens: Cache::new(TOKENS_MAX), replaced: Cache::new(TOKENS_MAX) }
     }
 }
 
 impl Tokens {
-    /// Whether a request would use the token of an earlier one.
-    pub(super) fn has(&self, namespace: &str, auth: Option<&HttpAuth>) -> bool {
-        let Some(HttpAuth { auth: Some(http_auth::Auth::Oauth2(credentials)) }) = auth else {
-            return false;
-        };
-        self.0.get(&cache_key(namespace, credentials)).is_some_and(|t| t.until > Instant::now())
+    /// The token, unless it is about to expire.
+    pub(super) fn get(&self, key: &TokenKey) -> Option<Arc<Token>> {
+        self.tokens.get(key).filter(|token| token.until > Instant::now())
+    }
+
+    pub(super) fn put(&self, key: TokenKey, token: Token) {
+        self.tokens.put(key, Arc::new(token));
     }
 
     /// Removes a token that the target rejected, so that the next request fetches a new one.
-    pub(super) fn forget(&self, namespace: &str, auth: Option<&HttpAuth>) {
-        if let Some(http_auth::Auth::Oauth2(credentials)) = auth.and_then(|a| a.auth.as_ref()) {
-            self.0.remove(&cache_key(namespace, credentials));
-        }
+    pub(super) fn forget(&self, key: &TokenKey) {
+        self.tokens.remove(key);
     }
-}
 
-/// The cache key of a token. The key contains the namespace, so that one namespace never gets a
-/// token that was fetched with another namespace's secret.
-pub(super) fn cache_key(namespace: &str, credentials: &OAuth2ClientCredentials) -> Vec<u8> {
-    let mut key = format!("{namespace} ").into_bytes();
-    key.extend(credentials.encode_to_vec());
-    key
+    /// Removes a token after status 403, unless that has just happened. Returns whether it did.
+    pub(super) fn forget_forbidden(&self, key: &TokenKey) -> bool {
+        if self.replaced.get(key).is_some_and(|at| at.elapsed() < REPLACEMENT_PAUSE) {
+            return false;
+        }
+        self.replaced.put(key.clone(), Instant::now());
+        self.forget(key);
+        true
+    }
 }

@@ -3,9 +3,11 @@
 
 mod line_dialogue;
 mod runnable;
+mod services;
 
 use probity_proto::certificates::DEFAULT_DAYS;
 use probity_proto::v1::{Reason, TcpCheck, TcpStep, TlsCheck, TlsOptions, tcp_step::Step};
+use probity_resources::greetings::Service;
 use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -36,6 +38,7 @@ async fn run(attempt: &mut Attempt<'_>, check: &TcpCheck) -> Result<(), Failure>
         host,
         options: options.unwrap_or(&default),
         captures: Captures::default(),
+        received: Vec::new(),
         unread: Vec::new(),
     };
     let mut wire = TcpConnection::Plain(stream);
@@ -50,7 +53,14 @@ async fn run(attempt: &mut Attempt<'_>, check: &TcpCheck) -> Result<(), Failure>
         wire = dialogue.step(attempt, wire, &step(Step::Send(check.send.clone()))).await?;
     }
     if !check.expect.is_empty() {
-        wire = dialogue.step(attempt, wire, &step(Step::Expect(check.expect.clone()))).await?;
+        let service = Service::of_pattern(&check.expect);
+        let matched = dialogue.expect(attempt, &mut wire, &check.expect).await;
+        matched.map_err(|failure| services::explain(service, &dialogue.received, failure))?;
+        if let Some(service) = service {
+            return services::conclude(attempt, service, &mut wire, dialogue.received).await;
+        }
+    } else if check.send.is_empty() && check.dialogue.is_empty() {
+        services::leave_starttls(attempt, &check.starttls, &mut wire).await;
     }
     for step in &check.dialogue {
         wire = dialogue.step(attempt, wire, step).await?;
@@ -65,7 +75,9 @@ async fn run_certificate_watch(attempt: &mut Attempt<'_>, check: &TlsCheck) -> R
     let default = TlsOptions::default();
     let options = check.options.as_deref().unwrap_or(&default);
     attempt.has_default_days = options.min_days == DEFAULT_DAYS && !check.default_days_chosen;
-    attempt.tls(stream, host, options, &[]).await.map(drop)
+    let mut wire = TcpConnection::Tls(Box::new(attempt.tls(stream, host, options, &[]).await?));
+    services::leave_starttls(attempt, &check.starttls, &mut wire).await;
+    Ok(())
 }
 
 async fn open(
@@ -86,6 +98,8 @@ struct Dialogue<'c> {
     host: &'c str,
     options: &'c TlsOptions,
     captures: Captures,
+    /// All that the last `expect` step has read.
+    received: Vec<u8>,
     /// Data that was received after the line that matched the last `expect` step.
     unread: Vec<u8>,
 }
@@ -147,11 +161,12 @@ impl Dialogue<'_> {
     ) -> Result<(), Failure> {
         attempt.phases.begin("first_byte");
         let expected = attempt.context.patterns.regex(pattern)?;
-        let mut answer = std::mem::take(&mut self.unread);
+        self.received = std::mem::take(&mut self.unread);
+        let answer = &mut self.received;
         let mut buffer = vec![0; 4_096];
         let mut received_data = false;
         loop {
-            if let Some(found) = expected.captures(&answer) {
+            if let Some(found) = expected.captures(answer) {
                 for name in expected.capture_names().flatten() {
                     if let Some(value) = found.name(name) {
                         self.captures.store(
@@ -166,7 +181,7 @@ impl Dialogue<'_> {
                     .iter()
                     .position(|b| *b == b'\n')
                     .map_or(answer.len(), |n| end + n + 1);
-                self.unread = answer.split_off(end);
+                self.unread = answer[end..].to_vec();
                 attempt.facts.retain(|(name, _)| *name != UNMATCHED);
                 return Ok(());
             }
@@ -180,19 +195,7 @@ impl Dialogue<'_> {
                 Failure::new(net::io_reason(&e, Reason::ConnectionReset), e.to_string())
             })?;
             if n == 0 {
-                let reason = if answer.is_empty() {
-                    Reason::ConnectionClosed
-                } else {
-                    Reason::ExpectMismatch
-                };
-                return Err(Failure::new(
-                    reason,
-                    format!(
-                        "the server closed the connection after {} bytes without a match for \
-                         {pattern:?}",
-                        answer.len()
-                    ),
-                ));
+                return Err(closed_without_match(attempt, pattern, answer.len()));
             }
             if !received_data {
                 received_data = true;
@@ -204,4 +207,14 @@ impl Dialogue<'_> {
             answer.extend_from_slice(&buffer[..n]);
         }
     }
+}
+
+fn closed_without_match(attempt: &Attempt<'_>, pattern: &str, bytes: usize) -> Failure {
+    let reason = if bytes == 0 { Reason::ConnectionClosed } else { Reason::ExpectMismatch };
+    let sent = attempt.known(UNMATCHED).map(|line| format!(": it sent {line:?}"));
+    let message = format!(
+        "the server closed the connection after {bytes} bytes without a match for {pattern:?}{}",
+        sent.unwrap_or_default()
+    );
+    Failure::new(reason, message)
 }

@@ -28,6 +28,7 @@ const OPENSSL_FACT: &str = "tls.openssl";
 pub(super) struct Server {
     pub(super) config: Arc<TlsConfig>,
     pub(super) name: Name,
+    host: String,
     key: ServerKey,
 }
 
@@ -65,6 +66,7 @@ impl Attempt<'_> {
         alpn: &[&[u8]],
     ) -> Result<TlsStream<S>, Failure> {
         let server = self.tls_server(host, options, alpn).await?;
+        self.report_client(&server.config.settings, options);
         self.phases.begin("tls");
         let trial = self.fallback.take_trial(server.key);
         let chosen = trial.as_ref().map(|trial| trial.choice).or_else(|| self.chosen(&server));
@@ -106,7 +108,8 @@ impl Attempt<'_> {
     ) -> Result<Established<S>, Failure> {
         let (config, name) = server.for_rustls()?;
         let Handshake { seen, outcome } = handshake::connect(config, name, stream).await;
-        let reported = seen.map(|seen| self.report_server(seen, options)).transpose()?;
+        let reported =
+            seen.map(|seen| self.report_server(seen, &server.host, options)).transpose()?;
         let (mut stream, agreed) = outcome.map_err(|error| self.plan_openssl(server, &error))?;
         // TLS 1.3 and HTTP/2 forbid renegotiation.
         if cfg!(feature = "openssl") && agreed.version < Version::Tls13 && !stream.is_http2() {
@@ -170,7 +173,8 @@ impl Attempt<'_> {
             crate::tls::openssl::Client { context, verifier, settings, name: &server.name };
         let Handshake { seen, outcome } = client.connect(choice.ciphers, stream).await;
         let key = seen.as_ref().map_or(Key::Usual, |seen| seen.examined.leaf.key);
-        let reported = seen.map(|seen| self.report_server(seen, options)).transpose()?;
+        let reported =
+            seen.map(|seen| self.report_server(seen, &server.host, options)).transpose()?;
         let is_trial = trial.is_some();
         let first = trial.and_then(|trial| trial.failure);
         let (stream, mut agreed) = match outcome {
@@ -248,6 +252,7 @@ impl Attempt<'_> {
         Ok(Server {
             config: tls.config(&(options.clone(), alpn, identity))?,
             name: Name::parse(name)?,
+            host: host.to_owned(),
             key: tls.choices.key(self.fallback.check, host, name, &self.peer),
         })
     }

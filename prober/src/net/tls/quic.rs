@@ -34,12 +34,13 @@ impl QuicTls {
 impl Attempt<'_> {
     /// Prepares TLS for QUIC connections to a server.
     pub(crate) async fn quic_tls(
-        &self,
+        &mut self,
         host: &str,
         options: &TlsOptions,
         alpn: &[&[u8]],
     ) -> Result<QuicTls, Failure> {
         let server = self.tls_server(host, options, alpn).await?;
+        self.report_client(&server.config.settings, options);
         let (config, name) = server.for_rustls()?;
         let verifier = server.config.verifier.clone();
         Ok(QuicTls { config, verifier, server_name: name.to_str().into_owned() })
@@ -51,11 +52,13 @@ impl Attempt<'_> {
     pub(crate) fn check_quic_handshake<T>(
         &mut self,
         shown: &ServerIdentity,
+        host: &str,
         options: &TlsOptions,
         handshake: Result<T, Failure>,
     ) -> Result<T, Failure> {
         // quinn only reports the TLS alert, so a refusal of the certificate comes first.
-        let reported = shown.get().map(|seen| self.report_server(seen, options)).transpose()?;
+        let reported =
+            shown.get().map(|seen| self.report_server(seen, host, options)).transpose()?;
         let done = handshake?;
         // QUIC always uses TLS 1.3 (RFC 9001, section 4.2).
         self.fact("tls.protocol.version", "1.3");

@@ -1,13 +1,15 @@
 //! Reports a server's certificates as facts of the run, even if they are not trusted. Then checks
 //! what the probe requires of them: trust, pins, OCSP and remaining validity.
 
-use probity_proto::certificates::margin_s;
+use probity_proto::certificates::{margin_s, most_urgent};
 use probity_proto::units::format_duration;
-use probity_proto::v1::{Reason, TlsOptions};
+use probity_proto::v1::{CertificateOwner, Reason, SeenCertificate, TlsOptions};
 
 use crate::run::{Attempt, Failure};
 use crate::tls::judge::{Seen, now_s};
+use crate::tls::link::Link;
 use crate::tls::ocsp;
+use crate::tls::settings::Settings;
 
 const DAY_S: i64 = 86_400;
 
@@ -24,6 +26,7 @@ impl Attempt<'_> {
     pub(super) fn report_server(
         &mut self,
         seen: Seen,
+        host: &str,
         options: &TlsOptions,
     ) -> Result<Reported, Failure> {
         if options.skip_verify {
@@ -38,7 +41,7 @@ impl Attempt<'_> {
         for (name, value) in examined.chain.facts() {
             self.fact(name, value);
         }
-        self.note_expiry(examined.not_after_s());
+        self.note_chain(CertificateOwner::Server, host, examined.validities());
         if let Some(not_after_s) = examined.not_after_s() {
             self.fact("tls.server.chain.not_after", not_after_s.to_string());
             self.fact("tls.server.days_left", left_s(not_after_s).div_euclid(DAY_S).to_string());
@@ -49,6 +52,30 @@ impl Attempt<'_> {
             Err(refusal) if !options.skip_verify => Err(refusal.failure()),
             _ => Ok(Reported { seen, stapled, has_default_days: self.has_default_days }),
         }
+    }
+
+    /// Notes the client certificate that a connection offers.
+    pub(super) fn report_client(&mut self, settings: &Settings, options: &TlsOptions) {
+        let Some(identity) = &settings.identity else { return };
+        // Later ones can be leftovers of a bundle, which the server ignores.
+        let own = identity.chain.first().map(|der| Link::read(der).validity());
+        self.note_chain(CertificateOwner::Client, &options.client_certificate_secret_ref, own);
+    }
+
+    fn note_chain(
+        &mut self,
+        owner: CertificateOwner,
+        source: &str,
+        validities: impl IntoIterator<Item = (i64, i64)>,
+    ) {
+        let readable = validities.into_iter().filter(|(_, to_s)| *to_s != i64::MAX);
+        let chain = Vec::from_iter(readable.map(|(from_s, to_s)| SeenCertificate {
+            expires_s: to_s,
+            lifetime_s: to_s.saturating_sub(from_s),
+            owner: owner.into(),
+            source: source.to_owned(),
+        }));
+        self.certificates.extend(most_urgent(&chain));
     }
 
     fn report_staple(&mut self, seen: &Seen) -> ocsp::Stapled {

@@ -5,12 +5,14 @@ mod connections;
 mod error_pages;
 mod expectations;
 mod inserted_values;
+mod logins;
 mod odd_answers;
 mod page_text;
 mod proxies;
 mod redirects;
 mod requests;
 mod secrets;
+mod sequences;
 
 use std::net::SocketAddr;
 use std::sync::Arc;

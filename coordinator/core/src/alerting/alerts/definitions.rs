@@ -20,13 +20,14 @@ use crate::state::{State, resource_key, slos};
 
 /// The alert rules of a check's probe.
 pub(crate) fn rules_of<'a>(state: &'a State, check: &str) -> &'a [ProbeAlert] {
-    let probe = CheckName::parse(check).and_then(|name| {
-        state.resources.get(&resource_key(ResourceKind::Probe.name(), name.namespace, name.probe))
-    });
-    match probe.and_then(|resource| resource.spec.as_ref()) {
-        Some(Spec::Probe(spec)) => &spec.alerts,
-        _ => &[],
-    }
+    probe_spec(state, check).map_or(&[], |spec| &spec.alerts)
+}
+
+/// The probe of a check.
+pub(crate) fn probe_spec<'a>(state: &'a State, check: &str) -> Option<&'a ProbeSpec> {
+    let name = CheckName::parse(check)?;
+    let key = resource_key(ResourceKind::Probe.name(), name.namespace, name.probe);
+    if let Some(Spec::Probe(spec)) = &state.resources.get(&key)?.spec { Some(spec) } else { None }
 }
 
 /// Returns the name and the labels of each alert rule of an SLO or a probe. The labels are those
@@ -105,7 +106,9 @@ pub(crate) fn probe_labels(
 ) -> BTreeMap<String, String> {
     let alert_name = match condition {
         Condition::DownForUs(_) => labels::PROBE_DOWN,
-        Condition::CertificateExpiresWithinUs(_) => "ProbityCertificateExpires",
+        Condition::CertificateExpiresWithinUs(_) | Condition::OverdueRenewal(_) => {
+            "ProbityCertificateExpires"
+        }
         Condition::SlowerThan(_) => labels::PROBE_SLOW,
         Condition::WarningForUs(_) => "ProbityProbeWarning",
     };

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use probity_proto::lower;
 use probity_proto::reason::Class;
-use probity_proto::v1::alert_evidence::{Burn, Certificate, Down, Problem, Slow};
+use probity_proto::v1::alert_evidence::{Burn, Certificate, Down, Problem, Slow, certificate};
 use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::*;
 
@@ -19,10 +19,8 @@ use crate::alerting::alerts::episodes::Found;
 use crate::alerting::alerts::failure;
 use crate::alerting::alerts::regional;
 use crate::alerting::conditions::context;
-use crate::alerting::conditions::probe_alerts::evidence::{
-    certificate_expires_us, count_slow, runs_of,
-};
-use crate::alerting::conditions::probe_alerts::{down_zones, returning, warnings};
+use crate::alerting::conditions::probe_alerts::evidence::{count_slow, runs_of};
+use crate::alerting::conditions::probe_alerts::{certificates, down_zones, returning, warnings};
 use crate::alerting::outages::{alert_counts, subjects};
 use crate::checks::details;
 use crate::checks::looks;
@@ -89,8 +87,11 @@ pub(crate) fn of_probe_alert(
             });
             (down(state, Some(is_recurring)), outage)
         }
-        Condition::CertificateExpiresWithinUs(_) => {
-            (Problem::Certificate(Certificate::default()), None)
+        Condition::CertificateExpiresWithinUs(us) => {
+            (expiry(state, certificate::Rule::WithinUs(*us)), None)
+        }
+        Condition::OverdueRenewal(owner) => {
+            (expiry(state, certificate::Rule::OverdueRenewal(*owner)), None)
         }
         Condition::WarningForUs(_) => {
             let runs = warnings::newest(state, check).cloned().unwrap_or_default();
@@ -106,6 +107,11 @@ pub(crate) fn of_probe_alert(
     let mut found = gather(state, alert, problem, outage);
     found.evidence.is_regional = is_regional;
     found
+}
+
+fn expiry(state: &State, rule: certificate::Rule) -> Problem {
+    let rule = state.follows(Rule::Certificates).then_some(rule);
+    Problem::Certificate(Certificate { rule, ..Certificate::default() })
 }
 
 fn down(state: &State, is_recurring: Option<bool>) -> Problem {
@@ -253,10 +259,7 @@ fn measure(
                 Observed { reasons: Vec::new(), run: None, ..observed }
             }
         }
-        Some(Problem::Certificate(Certificate { expires_at_us })) => {
-            *expires_at_us = certificate_expires_us(state, check).unwrap_or(*expires_at_us);
-            return;
-        }
+        Some(Problem::Certificate(found)) => return certificates::measure(state, check, found),
         Some(Problem::CommandWarning(runs)) => {
             if let Some(newest) = warnings::newest(state, check) {
                 *runs = WarningRuns { first_us: runs.first_us, ..newest.clone() };

@@ -5,7 +5,7 @@ use probity_proto::text::printable;
 use probity_proto::times::{LocalTime, duration, exact};
 use probity_proto::units;
 use probity_proto::v1::alert_evidence::{
-    Blind, Burn, MemberSilent, PastOutage, Problem, Slow, StateDiffers, TargetsHeld,
+    Blind, Burn, Certificate, MemberSilent, PastOutage, Problem, Slow, StateDiffers, TargetsHeld,
 };
 use probity_proto::v1::*;
 
@@ -68,7 +68,7 @@ pub(super) fn describe(
         Some(Problem::Slow(counted)) => {
             return slow(&subject, counted, show_runs).in_zones(&observed);
         }
-        Some(Problem::Certificate(c)) => return certificate(&subject, c.expires_at_us, now, zone),
+        Some(Problem::Certificate(c)) => return certificate(&subject, c, now, zone),
         Some(Problem::CommandWarning(runs)) => return command_warning(&subject, runs, show_runs),
         Some(Problem::Burn(b)) => {
             return burn(episode, b, &observed, state, zone).in_zones(&observed);
@@ -192,21 +192,52 @@ pub(super) fn output(evidence: &AlertEvidence) -> String {
     text.lines().map(|line| printable(line.trim())).collect::<Vec<_>>().join(" | ")
 }
 
-fn certificate(subject: &str, expires_at_us: i64, now: i64, zone: LocalTime<'_>) -> Parts {
-    let at = zone.moment(expires_at_us, now);
-    let (state, outlook) = if expires_at_us > now {
-        let left = duration(expires_at_us.abs_diff(now));
-        (format!("expires in {left}"), format!("clients reject the connection after {at}"))
+fn certificate(subject: &str, found: &Certificate, now: i64, zone: LocalTime<'_>) -> Parts {
+    let seen = found.seen.clone().unwrap_or_default();
+    let source = printable(&seen.source);
+    let (name, effect, renewal) = match seen.owner() {
+        CertificateOwner::Client => (
+            format!("the client certificate of {subject}"),
+            "the target rejects the probe",
+            format!(
+                "replace the secret {source}; this alert ends when the probers use the new one"
+            ),
+        ),
+        CertificateOwner::Server => (
+            match &*source {
+                "" => format!("the certificate of {subject}"),
+                host => format!("the certificate of {host}, which {subject} uses,"),
+            },
+            "clients reject the connection",
+            "renew the certificate, and let the server load it; this alert ends when the probers \
+             see the new one"
+                .to_owned(),
+        ),
+    };
+    let at = zone.moment(found.expires_at_us, now);
+    let (state, outlook) = if found.expires_at_us > now {
+        let left = duration(found.expires_at_us.abs_diff(now));
+        (format!("expires in {left}"), format!("{effect} after {at}"))
     } else {
         // Seen from 1970, a time has its date. A wrong clock then shows.
         let today = zone.moment(now, 0);
         ("has expired".to_owned(), format!("it was valid until {at}; Probity's clock says {today}"))
     };
-    let next_step = "renew the certificate, and let the server load it; this alert ends when the \
-                     probers see the new one"
-        .to_owned();
-    let present = format!("the certificate of {subject} {state}");
-    Parts { present, outlook, next_step, ..Parts::default() }
+    let lifetime_us = seen.lifetime_s.unsigned_abs().saturating_mul(1_000_000);
+    let next_step = match found.rule {
+        Some(alert_evidence::certificate::Rule::WithinUs(us))
+            if (1..=us).contains(&lifetime_us) =>
+        {
+            format!(
+                "write `certificateExpiresWithin: auto`: the limit of {} exceeds the certificate's \
+                 lifetime of {}, so a renewal does not end this alert",
+                duration(us),
+                duration(lifetime_us.saturating_add(1_000_000))
+            )
+        }
+        Some(_) | None => renewal,
+    };
+    Parts { present: format!("{name} {state}"), outlook, next_step, ..Parts::default() }
 }
 
 fn burn(

@@ -139,7 +139,11 @@ pub(super) fn disconnected(state: &State, observed: Option<&Observed>) -> Option
 
 /// Names the zones and addresses whose certificate expires first, if others have a later one.
 pub(super) fn certificate_source(state: &State, episode: &EpisodeRecord) -> Option<Fact> {
-    let Problem::Certificate(_) = episode.evidence.as_ref()?.problem.as_ref()? else { return None };
+    let problem = episode.evidence.as_ref()?.problem.as_ref()?;
+    let Problem::Certificate(found) = problem else { return None };
+    if found.seen.as_ref().is_some_and(|seen| seen.owner() == CertificateOwner::Client) {
+        return None;
+    }
     let check = &subjects::checks_of(state, &episode.namespace, episode.source()).first()?.check;
     let known = &state.check_alerts.get(check)?.certificates;
     let voters = state.voters.prefix(&pair_prefix(check));

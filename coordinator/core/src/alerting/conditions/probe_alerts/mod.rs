@@ -9,6 +9,7 @@
 //! slow runs, and when a time limit is reached. So a probe without such events costs nothing. The
 //! rules are in `rules.rs`, and `evidence.rs` evaluates their conditions.
 
+pub(crate) mod certificates;
 pub(crate) mod down_zones;
 pub(crate) mod evidence;
 pub(crate) mod late;
@@ -25,7 +26,6 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use probity_proto::{ResourceKind, key};
 
-use crate::alerting::alerts::definitions::rules_of;
 use crate::checks::assign::{self, SlotSpan};
 use crate::checks::zones::record;
 use crate::slo::{bad_runs, ledger};
@@ -45,14 +45,15 @@ pub(crate) fn rule_names(state: &State, namespace: &str, probe: &str) -> Option<
     let resource =
         state.resources.get(&resource_key(ResourceKind::Probe.name(), namespace, probe))?;
     let Some(Spec::Probe(spec)) = &resource.spec else { return None };
-    Some(spec.alerts.iter().map(|alert| alert.name.clone()).collect())
+    let of_client = certificates::client_rule(state, spec);
+    Some(spec.alerts.iter().chain(&of_client).map(|alert| alert.name.clone()).collect())
 }
 
 /// Updates the alert data of a check after its probe changed. The data consists of counts of slow
 /// runs, certificate expiry dates, and the time of the next evaluation. A check has this data only
 /// while its probe has alert rules.
 pub(crate) fn follow_check(state: &mut State, check: &str) {
-    let rules = rules_of(state, check).to_vec();
+    let rules = certificates::all_rules(state, check);
     if rules.is_empty() {
         forget(state, check);
         return;
@@ -66,6 +67,7 @@ pub(crate) fn follow_check(state: &mut State, check: &str) {
         evaluate_at_us: state.now(),
         slow_runs,
         certificates: old.certificates,
+        seen_certificates: old.seen_certificates,
         warnings: if warnings::are_watched(&rules) { old.warnings } else { Default::default() },
     };
     state.index.add_check_alerts(&record);
@@ -208,13 +210,20 @@ pub(crate) fn on_details(state: &mut State, a: &AssignmentRecord, row: &ReportRo
     }
 }
 
-/// Stores the expiry date of the last certificate that the prober saw in `row`. If this date has
-/// changed, schedules an evaluation of the check's alert rules.
+/// Stores the last certificates that the prober saw in `row`. If they have changed, schedules
+/// an evaluation of the check's alert rules.
 fn keep_certificate(state: &mut State, a: &AssignmentRecord, row: &ReportRow) {
     let newest = row.details.iter().rev().find(|detail| detail.certificate_expires_s != 0);
-    let (Some(newest), Some(record)) = (newest, state.check_alerts.get(&a.check)) else { return };
+    let Some(newest) = newest else { return };
+    let seen = certificates::of_run(state, a, newest);
+    // A probe that an earlier release has stored can have a client certificate, but no record.
+    if !seen.is_empty() && state.check_alerts.get(&a.check).is_none() {
+        follow_check(state, &a.check);
+    }
+    let Some(record) = state.check_alerts.get(&a.check) else { return };
     let expires_s = newest.certificate_expires_s;
-    if record.certificates.get(&a.prober) == Some(&expires_s) {
+    let known = record.seen_certificates.iter().filter(|one| one.prober == a.prober);
+    if record.certificates.get(&a.prober) == Some(&expires_s) && known.eq(&seen) {
         return;
     }
     let now = state.now();
@@ -223,6 +232,10 @@ fn keep_certificate(state: &mut State, a: &AssignmentRecord, row: &ReportRow) {
     update(state, &a.check, |record| {
         record.certificates.insert(a.prober.clone(), expires_s);
         record.certificates.retain(|prober, _| probers.contains(prober));
+        record.seen_certificates.retain(|one| one.prober != a.prober);
+        record.seen_certificates.extend(seen);
+        record.seen_certificates.retain(|one| probers.contains(&one.prober));
+        record.seen_certificates.shrink_to_fit();
         record.evaluate_at_us = now;
     });
 }

@@ -16,7 +16,7 @@ use probity_proto::v1::*;
 use super::evidence::{self, Evidence, Subject};
 use super::returning::{self, Awaited};
 use super::slow_zones::SlowZones;
-use super::{down_zones, pending, warnings};
+use super::{certificates, down_zones, pending, warnings};
 use crate::Record;
 use crate::alerting::alerts::definitions::{probe_labels, rules_of};
 use crate::alerting::alerts::regional;
@@ -47,7 +47,7 @@ fn typed_source<'a>(name: &CheckName<'a>) -> AlertSource<'a> {
 pub(super) fn evaluate_check(state: &mut State, check: &str) -> i64 {
     let Some(name) = CheckName::parse(check) else { return NEVER };
     let subject = Subject { check, source: source_of(&name), name };
-    let rules = rules_of(state, check).to_vec();
+    let rules = certificates::all_rules(state, check);
     let again_at = rules.iter().map(|rule| evaluate_rule(state, &subject, rule)).min();
     // A look that is lost must not hold an alert back (rule R17).
     let voters = state.voters.prefix(&pair_prefix(check));
@@ -92,7 +92,9 @@ fn weigh_ticket(
             Some(zones) => zones.for_ticket(known),
             None => absent,
         },
-        Condition::CertificateExpiresWithinUs(_) | Condition::WarningForUs(_) => absent,
+        Condition::CertificateExpiresWithinUs(_)
+        | Condition::OverdueRenewal(_)
+        | Condition::WarningForUs(_) => absent,
     }
 }
 
@@ -122,6 +124,7 @@ fn weigh(
         Condition::CertificateExpiresWithinUs(within_us) => {
             evidence::certificate(state, subject.check, *within_us)
         }
+        Condition::OverdueRenewal(owner) => certificates::evaluate(state, subject.check, *owner),
         Condition::SlowerThan(slow) => {
             let together = evidence::slower(state, subject.check, slow, was);
             match SlowZones::of(state, subject.check, slow) {
@@ -262,6 +265,7 @@ pub(super) fn follow_outages(state: &mut State, span: &SlotSpan<'_>) {
             }
             Condition::SlowerThan(_)
             | Condition::CertificateExpiresWithinUs(_)
+            | Condition::OverdueRenewal(_)
             | Condition::WarningForUs(_) => None,
         };
         Some((alert.episode.clone(), class?))
@@ -373,6 +377,7 @@ pub fn predicted_us(state: &State, namespace: &str, probe: &str, rule: &str) -> 
             Some(spec.interval_us / 2 + verdict_us.max(shown_us))
         }
         Condition::CertificateExpiresWithinUs(_)
+        | Condition::OverdueRenewal(_)
         | Condition::SlowerThan(_)
         | Condition::WarningForUs(_) => None,
     }
