@@ -296,6 +296,29 @@ async fn websocket_dialogues_and_options_work() {
 }
 
 #[tokio::test]
+async fn websocket_that_closes_with_a_server_error_is_bad() {
+    for (code, reason) in [
+        (1011, Reason::ConnectionClosed),
+        (1014, Reason::ConnectionClosed),
+        (1000, Reason::Good),
+        (4401, Reason::Good),
+    ] {
+        let address = serve(move |stream, _| async move {
+            let Ok(mut socket) = tokio_tungstenite::accept_async(stream).await else { return };
+            let _ = socket.close(Some(CloseFrame { code: code.into(), reason: "".into() })).await;
+            while socket.next().await.is_some() {}
+        })
+        .await;
+
+        let result = probe(&format!("target: ws://{address}/")).await;
+
+        assert_reason(&result, reason);
+        let said = format!("{}{}", result.message, fact(&result, "server.rejection"));
+        assert!(said.contains(&code.to_string()), "{result:?}");
+    }
+}
+
+#[tokio::test]
 async fn invalid_websocket_upgrades_fail() {
     for (answer, reason) in [
         ("HTTP/1.1 403 Forbidden\r\ncontent-length: 0\r\n\r\n", Reason::WebsocketRefused),

@@ -171,7 +171,7 @@ async fn call(
     let mut request = Request::post(uri)
         .header(header::CONTENT_TYPE, "application/grpc")
         .header(header::TE, "trailers")
-        .header(header::USER_AGENT, concat!("probity/", env!("CARGO_PKG_VERSION")))
+        .header(header::USER_AGENT, crate::run::USER_AGENT)
         .header("grpc-timeout", format!("{left}m"))
         .body(Full::new(encode_request(&check.service)))
         .map_err(|e| Failure::new(Reason::Unsupported, e.to_string()))?;
@@ -227,6 +227,21 @@ fn ended(attempt: &mut Attempt<'_>, error: &hyper::Error) -> Failure {
     with_code(attempt, code, failure)
 }
 
+/// Says what an HTTP status other than 200 means, in the server's words if it has any.
+fn explain(status: u16, headers: &HeaderMap) -> String {
+    if let Some(message) = headers.get("grpc-message") {
+        let message = percent_encoding::percent_decode(message.as_bytes());
+        return format!(": {}", message.decode_utf8_lossy());
+    }
+    let meaning = match status {
+        401 | 403 | 429 => ": a gateway or a firewall rejected the call",
+        502..=504 => ": the gRPC server behind a gateway is unavailable",
+        500.. => "",
+        _ => ": this is not a gRPC server",
+    };
+    meaning.to_owned()
+}
+
 /// Returns the body and the trailers.
 async fn read_response(
     attempt: &mut Attempt<'_>,
@@ -248,7 +263,8 @@ async fn read_response(
             (_, 429 | 502..=504) => Code::Unavailable,
             _ => Code::Unknown,
         };
-        let failure = Failure::wrong_status(status, "200: this is not a gRPC server");
+        let failure =
+            Failure::wrong_status(status, &format!("200{}", explain(status, &head.headers)));
         return Err(with_code(attempt, code, failure));
     }
     if !is_grpc {

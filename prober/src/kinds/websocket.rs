@@ -13,7 +13,7 @@ use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::error::{CapacityError, ProtocolError};
 use tokio_tungstenite::tungstenite::handshake::client::generate_key;
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
-use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
+use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Error, Message};
 
 use super::http::http1::{self, has_option, list_items};
@@ -25,7 +25,7 @@ use crate::net::{self, TcpConnection};
 use crate::run::body_budget::Metered;
 use crate::run::capture::Captures;
 use crate::run::insert::Place;
-use crate::run::{Attempt, Failure, Procedure};
+use crate::run::{Attempt, Failure, Procedure, REJECTION, USER_AGENT};
 use crate::telemetry::trace::KindSpan;
 use crate::tls::Effects;
 
@@ -39,6 +39,8 @@ const READ_BYTES: usize = 16 << 10;
 const CONTROL_HEADER_BYTES: usize = 2;
 /// How many bytes of an unexpected message are quoted in the run's facts.
 const QUOTE_BYTES_MAX: usize = 80;
+/// A server that sends this many messages after the upgrade is not about to close the connection.
+const FIRST_MESSAGES_MAX: usize = 4;
 
 type Socket = WebSocketStream<Metered<TcpConnection>>;
 
@@ -111,9 +113,47 @@ async fn run(attempt: &mut Attempt<'_>, check: &WebSocketCheck) -> Result<(), Fa
             Step::Expect(pattern) => expect(attempt, &mut socket, pattern).await?,
         }
     }
+    let reads = |one: &WebSocketStep| matches!(one.step, Some(Step::Expect(_) | Step::Ping(_)));
+    if !check.dialogue.iter().any(reads)
+        && let Some(frame) = attempt.linger(close_frame(&mut socket)).await.flatten()
+    {
+        check_close(attempt, &frame)?;
+    }
     // Close the connection properly. The result does not matter.
     let _ = socket.close(None).await;
     Ok(())
+}
+
+/// Waits for the server to close the connection. A gateway often accepts the upgrade first, and
+/// then finds that its backend is down.
+async fn close_frame(socket: &mut Socket) -> Option<CloseFrame> {
+    for _ in 0..FIRST_MESSAGES_MAX {
+        if let Message::Close(frame) = socket.next().await?.ok()? {
+            return frame;
+        }
+    }
+    None
+}
+
+/// Fails if the server has closed the connection because of its own problem. A server that rejects
+/// a client without credentials works.
+fn check_close(attempt: &mut Attempt<'_>, frame: &CloseFrame) -> Result<(), Failure> {
+    let why = match u16::from(frame.code) {
+        1011..=1013 => close_words(frame),
+        // The library puts this frame in the place of one whose code it does not know.
+        1002 if frame.reason == "Protocol violation" => {
+            "with 1014 (bad gateway) or an invalid code".to_owned()
+        }
+        _ => {
+            attempt.fact(REJECTION, format!("closed {}", close_words(frame)));
+            return Ok(());
+        }
+    };
+    Err(Failure::new(Reason::ConnectionClosed, format!("the server closed the connection {why}")))
+}
+
+fn close_words(frame: &CloseFrame) -> String {
+    format!("with {} {}", u16::from(frame.code), frame.reason).trim_end().to_owned()
 }
 
 /// Connects to the server, and upgrades the connection.
@@ -152,6 +192,7 @@ async fn request(
     let unsupported = |m: String| Failure::new(Reason::Unsupported, m);
     let mut request = Request::get(url::path_and_query(uri))
         .header(header::HOST, &*url::host_header(uri))
+        .header(header::USER_AGENT, USER_AGENT)
         .header(header::CONNECTION, "Upgrade")
         .header(header::UPGRADE, "websocket")
         .header(header::SEC_WEBSOCKET_VERSION, "13")
@@ -302,10 +343,7 @@ async fn next_message(socket: &mut Socket) -> Result<Message, Failure> {
     }
     match heard {
         Some(Ok(Message::Close(frame))) => {
-            let why = frame.map_or_else(
-                || "without a reason".to_owned(),
-                |f| format!("with {} {}", u16::from(f.code), f.reason).trim_end().to_owned(),
-            );
+            let why = frame.as_ref().map_or_else(|| "without a reason".to_owned(), close_words);
             Err(Failure::new(
                 Reason::ConnectionClosed,
                 format!("the server closed the connection {why}"),

@@ -19,7 +19,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use crate::net;
-use crate::run::{Attempt, Failure};
+use crate::run::{Attempt, Failure, USER_AGENT};
 
 /// Size limit of the proxy's answer to CONNECT.
 const HEAD_BYTES_MAX: usize = 16 * 1024;
@@ -132,7 +132,10 @@ async fn connect_by_http(
         )
     };
     let target = host.with_port(port);
-    let request = format!("CONNECT {target} HTTP/1.1\r\nHost: {target}\r\n{auth}{further}\r\n");
+    let has_agent = further.to_ascii_lowercase().lines().any(|h| h.starts_with("user-agent:"));
+    let agent = if has_agent { String::new() } else { format!("User-Agent: {USER_AGENT}\r\n") };
+    let request =
+        format!("CONNECT {target} HTTP/1.1\r\nHost: {target}\r\n{auth}{agent}{further}\r\n");
     stream.write_all(request.as_bytes()).await.map_err(io_error)?;
     let mut head = Vec::new();
     while !head.ends_with(b"\r\n\r\n") {

@@ -55,6 +55,22 @@ async fn the_certificate_that_expires_first_counts() {
 }
 
 #[tokio::test]
+async fn certificate_has_its_host_only_if_the_run_has_used_another_one() {
+    let authority = Authority::new();
+    let (server, _) = https_server(&authority, 1_000, OPEN.into()).await;
+    let moved = format!("HTTP/1.1 302 Found\r\nlocation: https://{server}/\r\n\r\n");
+    let shop = format!("http://shop.test:{}", answer(moved).await.port());
+    let direct = spec(&authority, server, "followRedirects: 1");
+    let redirected = direct.replace(&format!("https://{server}"), &shop);
+    for (spec, host) in [(direct, ""), (redirected, "127.0.0.1")] {
+        let result = probe(&format!("{spec}\nhosts: {{shop.test: 127.0.0.1}}")).await;
+
+        assert_reason(&result, Reason::Good);
+        assert_eq!(result.certificates[0].source, host);
+    }
+}
+
+#[tokio::test]
 async fn connection_is_not_reused_after_its_certificate_has_expired() {
     let authority = Authority::new();
     let (server, _) = https_server(&authority, 5, OPEN.into()).await;

@@ -219,6 +219,7 @@ pub(super) async fn https(
     let mut request = http::Request::post(&uri)
         .header(http::header::CONTENT_TYPE, "application/dns-message")
         .header(http::header::ACCEPT, "application/dns-message")
+        .header(http::header::USER_AGENT, crate::run::USER_AGENT)
         .body(Full::new(Bytes::from(bytes)))
         .map_err(|e| unsupported(format!("{uri:?}: {e}")))?;
     if h2 {
