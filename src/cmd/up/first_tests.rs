@@ -59,6 +59,15 @@ pub(super) async fn send_messages(api: &mut Api, added: &Added, data_dir: &Path)
         );
         print_err!("  {}", receiver.format.advice(status));
         print_err!("  Then repeat this command, with the right --notify or --format.");
+        if status == 0
+            && let Some(name) = receiver.proxy_variable
+        {
+            print_err!(
+                "  {name} is set, but receivers do not use it. If {service} needs a proxy, write \
+                 `proxy: {{url: http://HOST:PORT}}` beside the secret in {}.",
+                receiver.file
+            );
+        }
     }
     for earlier in &added.earlier_receivers {
         let AddedReceiver { name, service, file, .. } = earlier;

@@ -10,6 +10,7 @@ mod folder;
 mod list;
 mod probes;
 mod provisional;
+mod proxy_variables;
 mod receivers;
 pub(crate) mod requests;
 mod row;

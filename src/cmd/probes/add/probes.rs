@@ -19,7 +19,7 @@ use super::credentials::{Credentials, secret_names};
 use super::flags::Flags;
 use super::folder::{Folder, Known};
 use super::stored::Stored;
-use super::{list, provisional};
+use super::{list, provisional, proxy_variables};
 use crate::Fail;
 use crate::args::NewFiles;
 use crate::cmd::shared::apply;
@@ -205,6 +205,12 @@ impl Planner<'_> {
         let is_denied = samples.iter().any(|sample| matches!(sample.status, 401 | 403));
         if !proposal.is_up || is_denied {
             proposal.yaml = provisional::mark(&proposal.yaml);
+        }
+        if samples.iter().all(|sample| sample.is_unreachable)
+            && let Some(note) = &mut proposal.note
+            && let Some(hint) = proxy_variables::note(&subject)
+        {
+            *note += &format!(" {hint}");
         }
         self.folder.plan_credentials(self.around.secrets_dir, secrets);
         let Known { name, file } = match replaced {

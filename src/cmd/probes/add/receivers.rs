@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use super::folder::{self, Folder, Known, KnownReceiver};
 use super::probes::Surroundings;
+use super::proxy_variables;
 use crate::Fail;
 use crate::render::output::print_err;
 
@@ -18,11 +19,21 @@ pub(crate) struct AddedReceiver {
     pub(crate) created: bool,
     #[serde(skip)]
     pub(crate) format: &'static Format,
+    /// The variable that names a proxy for the URL, which the receiver does not use.
+    #[serde(skip)]
+    pub(crate) proxy_variable: Option<&'static str>,
 }
 
 impl AddedReceiver {
     fn new(Known { name, file }: Known, format: &'static Format) -> AddedReceiver {
-        AddedReceiver { name, service: format.title, file, created: false, format }
+        AddedReceiver {
+            name,
+            service: format.title,
+            file,
+            created: false,
+            format,
+            proxy_variable: None,
+        }
     }
 }
 
@@ -42,6 +53,16 @@ impl KnownReceiver {
 
 /// `chosen` is the value of `--format`.
 pub(super) fn add(
+    folder: &mut Folder,
+    chat: &Chat,
+    chosen: Option<&str>,
+    around: &Surroundings<'_>,
+) -> Result<AddedReceiver, Fail> {
+    let added = plan(folder, chat, chosen, around)?;
+    Ok(AddedReceiver { proxy_variable: proxy_variables::for_url(&chat.origin()), ..added })
+}
+
+fn plan(
     folder: &mut Folder,
     chat: &Chat,
     chosen: Option<&str>,
