@@ -18,7 +18,7 @@ full_cheap=(style repository custom-resources examples)
 system_waiting=(real-weather quiet-hour soak)
 system_alone=(deny more-seeds new-seeds fuzz upgrade bad-days game-day-kills differences vm
     drills explore tutorial packages crates cross kubernetes live-burn-alerts journeys second-look
-    dashboard playwright failover own-traffic places imported-slos years)
+    dashboard playwright failover own-traffic gateways places imported-slos years)
 declare -A steps_of=(
     [basic]="style build repository ${basic_real_time[*]} ${basic_pure[*]}"
     [full]="install full-build ${full_cheap[*]} ${full_real_time[*]} ${full_browser[*]}
@@ -54,7 +54,7 @@ cargo_test() {
 # require_tests COMMAND... -- FILTER...: runs Rust tests. Fails if the filters match none.
 require_tests() {
     local log
-    log=$(mktemp -p "$PROBITY_STEPS")
+    log=$(mktemp -p "${PROBITY_STEPS:?}")
     "$@" "${test_arguments[@]}" | tee "$log"
     if ! grep -qE '^running [1-9]|: test$' "$log"; then
         echo "no test matches: $* ${test_arguments[*]}" >&2
@@ -244,6 +244,7 @@ step_game_day_kills() { with python3 tests/game_day_kills.py "${PROBITY:-$built_
 step_drills() { with "prometheus-alertmanager openssl python3" tests/drills/run; }
 step_explore() { with "python3 nginx dnsmasq redis-server" tests/explore/run; }
 step_failover() { with "python3 ip redis-server redis-cli" tests/failover/run; }
+step_gateways() { with "python3 ip nginx pgbouncer redis-server openssl curl" tests/gateways/run; }
 step_places() { with "python3 ip nft nginx squid dnsmasq openssl curl" tests/places/run; }
 step_years() { with "python3 ip openssl age-keygen" tests/years/run; }
 step_own_traffic() { with "python3 ip dnsmasq dig" tests/failover/own-traffic; }
