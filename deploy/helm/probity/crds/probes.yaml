@@ -69,7 +69,8 @@ spec:
                     certificateExpiresWithin:
                       description: >-
                         Alerts when a certificate of the target's chain expires within this time, such
-                        as 14d.
+                        as 14d. The value auto means 14d, or a quarter of the certificate's lifetime if
+                        that is less.
                       nullable: true
                       type: string
                     downFor:
@@ -896,6 +897,73 @@ spec:
                               x-kubernetes-preserve-unknown-fields: true
                             nullable: true
                             x-kubernetes-preserve-unknown-fields: true
+                          tls:
+                            description: >-
+                              TLS options of the token request. By default, it uses those of the probe for
+                              the request's own host, and only their ca for another host.
+                            nullable: true
+                            properties:
+                              ca:
+                                description: Additional certificate authorities, in PEM.
+                                nullable: true
+                                type: string
+                              clientCertificate:
+                                description: "The client certificate chain in PEM. It may also contain the key. Write it as {secretRef: NAME}."
+                                nullable: true
+                                properties:
+                                  secretRef:
+                                    description: >-
+                                      The name of a file in the secrets directory of the host that uses the secret,
+                                      or SECRET/KEY in Kubernetes. Required.
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                type: object
+                                x-kubernetes-preserve-unknown-fields: true
+                              clientKey:
+                                description: "The client key in PEM, unless clientCertificate contains it. Write it as {secretRef: NAME}."
+                                nullable: true
+                                properties:
+                                  secretRef:
+                                    description: >-
+                                      The name of a file in the secrets directory of the host that uses the secret,
+                                      or SECRET/KEY in Kubernetes. Required.
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
+                                type: object
+                                x-kubernetes-preserve-unknown-fields: true
+                              maxVersion:
+                                description: "Highest TLS version to offer. Values: 1.0, 1.1, 1.2, 1.3. Default: '1.3'."
+                                nullable: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              minDays:
+                                description: "Minimum remaining validity of every certificate in the chain, in days. Range: 0 to 3650. Default: 0; for the kind tls 14, or a quarter of the lifetime if that is less."
+                                nullable: true
+                                type: integer
+                              minVersion:
+                                description: "Lowest TLS version to accept. Below 1.2, the prober must be built with OpenSSL. Values: 1.0, 1.1, 1.2, 1.3. Default: '1.2'."
+                                nullable: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              pins:
+                                description: "Public keys (SPKI) as sha256/BASE64. The chain must contain at least one of them. Items: at most 16."
+                                items:
+                                  nullable: true
+                                  type: string
+                                nullable: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              requireStaple:
+                                description: "The server must staple a valid OCSP response: about this certificate, signed by its issuer, and current. A stapled response with the status revoked is bad even without this setting. Default: false."
+                                nullable: true
+                                type: boolean
+                              serverName:
+                                description: "Name to request (SNI) and to verify. Default: the target's host."
+                                nullable: true
+                                x-kubernetes-preserve-unknown-fields: true
+                              skipVerify:
+                                description: "Accept any certificate. Every result mentions this. Default: false."
+                                nullable: true
+                                type: boolean
+                            type: object
+                            x-kubernetes-preserve-unknown-fields: true
                           tokenUrl:
                             description: URL that issues the tokens. Required.
                             nullable: true
@@ -995,6 +1063,10 @@ spec:
                               description: Regular expression that the body must match; with jsonPath, the selected value.
                               nullable: true
                               x-kubernetes-preserve-unknown-fields: true
+                            maxAge:
+                              description: "The selected value must be a time that is at most this long ago: RFC 3339, an HTTP date, or Unix time. A time without an offset is in UTC. Range: 1s to 3650d."
+                              nullable: true
+                              type: string
                             minItems:
                               description: "The selected array must have at least this many items. Range: 1 to 1000000."
                               nullable: true
@@ -1028,7 +1100,7 @@ spec:
                         nullable: true
                         type: boolean
                       headers:
-                        description: "Checks of headers. They can also check the location of a redirect. Exactly one of equals, contains, matches, notMatches, present: true, absent: true."
+                        description: "Checks of headers. They can also check the location of a redirect. Exactly one of equals, contains, matches, notMatches, present: true, absent: true, maxAge."
                         items:
                           nullable: true
                           properties:
@@ -1048,6 +1120,10 @@ spec:
                               description: Regular expression that the value must match.
                               nullable: true
                               x-kubernetes-preserve-unknown-fields: true
+                            maxAge:
+                              description: "The value must be a time that is at most this long ago, as in Last-Modified. Range: 1s to 3650d."
+                              nullable: true
+                              type: string
                             name:
                               description: The name of the header. Required.
                               nullable: true
@@ -1184,6 +1260,10 @@ spec:
                     items:
                       nullable: true
                       properties:
+                        always:
+                          description: "Send the request after a failure too, to clean up. It is skipped if a capture that it sends is missing. The other requests before it get three quarters of the timeout. Default: false."
+                          nullable: true
+                          type: boolean
                         auth:
                           description: Authentication. Exactly one of bearer, basic, oauth2.
                           nullable: true
@@ -1277,6 +1357,73 @@ spec:
                                     nullable: true
                                     x-kubernetes-preserve-unknown-fields: true
                                   nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                tls:
+                                  description: >-
+                                    TLS options of the token request. By default, it uses those of the probe for
+                                    the request's own host, and only their ca for another host.
+                                  nullable: true
+                                  properties:
+                                    ca:
+                                      description: Additional certificate authorities, in PEM.
+                                      nullable: true
+                                      type: string
+                                    clientCertificate:
+                                      description: "The client certificate chain in PEM. It may also contain the key. Write it as {secretRef: NAME}."
+                                      nullable: true
+                                      properties:
+                                        secretRef:
+                                          description: >-
+                                            The name of a file in the secrets directory of the host that uses the secret,
+                                            or SECRET/KEY in Kubernetes. Required.
+                                          nullable: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                      type: object
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    clientKey:
+                                      description: "The client key in PEM, unless clientCertificate contains it. Write it as {secretRef: NAME}."
+                                      nullable: true
+                                      properties:
+                                        secretRef:
+                                          description: >-
+                                            The name of a file in the secrets directory of the host that uses the secret,
+                                            or SECRET/KEY in Kubernetes. Required.
+                                          nullable: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                      type: object
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    maxVersion:
+                                      description: "Highest TLS version to offer. Values: 1.0, 1.1, 1.2, 1.3. Default: '1.3'."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    minDays:
+                                      description: "Minimum remaining validity of every certificate in the chain, in days. Range: 0 to 3650. Default: 0; for the kind tls 14, or a quarter of the lifetime if that is less."
+                                      nullable: true
+                                      type: integer
+                                    minVersion:
+                                      description: "Lowest TLS version to accept. Below 1.2, the prober must be built with OpenSSL. Values: 1.0, 1.1, 1.2, 1.3. Default: '1.2'."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    pins:
+                                      description: "Public keys (SPKI) as sha256/BASE64. The chain must contain at least one of them. Items: at most 16."
+                                      items:
+                                        nullable: true
+                                        type: string
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    requireStaple:
+                                      description: "The server must staple a valid OCSP response: about this certificate, signed by its issuer, and current. A stapled response with the status revoked is bad even without this setting. Default: false."
+                                      nullable: true
+                                      type: boolean
+                                    serverName:
+                                      description: "Name to request (SNI) and to verify. Default: the target's host."
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    skipVerify:
+                                      description: "Accept any certificate. Every result mentions this. Default: false."
+                                      nullable: true
+                                      type: boolean
+                                  type: object
                                   x-kubernetes-preserve-unknown-fields: true
                                 tokenUrl:
                                   description: URL that issues the tokens. Required.
@@ -1392,6 +1539,10 @@ spec:
                                     description: Regular expression that the body must match; with jsonPath, the selected value.
                                     nullable: true
                                     x-kubernetes-preserve-unknown-fields: true
+                                  maxAge:
+                                    description: "The selected value must be a time that is at most this long ago: RFC 3339, an HTTP date, or Unix time. A time without an offset is in UTC. Range: 1s to 3650d."
+                                    nullable: true
+                                    type: string
                                   minItems:
                                     description: "The selected array must have at least this many items. Range: 1 to 1000000."
                                     nullable: true
@@ -1425,7 +1576,7 @@ spec:
                               nullable: true
                               type: boolean
                             headers:
-                              description: "Checks of headers. They can also check the location of a redirect. Exactly one of equals, contains, matches, notMatches, present: true, absent: true."
+                              description: "Checks of headers. They can also check the location of a redirect. Exactly one of equals, contains, matches, notMatches, present: true, absent: true, maxAge."
                               items:
                                 nullable: true
                                 properties:
@@ -1445,6 +1596,10 @@ spec:
                                     description: Regular expression that the value must match.
                                     nullable: true
                                     x-kubernetes-preserve-unknown-fields: true
+                                  maxAge:
+                                    description: "The value must be a time that is at most this long ago, as in Last-Modified. Range: 1s to 3650d."
+                                    nullable: true
+                                    type: string
                                   name:
                                     description: The name of the header. Required.
                                     nullable: true
@@ -1547,7 +1702,7 @@ spec:
                           nullable: true
                           x-kubernetes-preserve-unknown-fields: true
                         url:
-                          description: "URL of the request. Default: $(target.address)."
+                          description: "URL of the request. Here and in the headers, the body and expect, $(run.id) is a random text that changes with each run. Default: $(target.address)."
                           nullable: true
                           x-kubernetes-preserve-unknown-fields: true
                       type: object
@@ -1624,7 +1779,7 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   url:
-                    description: "URL of the request. Default: $(target.address)."
+                    description: "URL of the request. Here and in the headers, the body and expect, $(run.id) is a random text that changes with each run. Default: $(target.address)."
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   version:

@@ -178,6 +178,10 @@ spec:
                               x-kubernetes-preserve-unknown-fields: true
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
+                        tenant:
+                          description: The tenant in Mimir or Cortex. It is sent as X-Scope-OrgID.
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
                         tls:
                           description: TLS options.
                           nullable: true
