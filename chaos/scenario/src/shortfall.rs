@@ -61,7 +61,7 @@ mod tests {
         let capability = |name: &str, available| Capability {
             name: name.to_owned(),
             available,
-            duration_max_us: u64::MAX,
+            duration_max_us: if available && name.starts_with("fault/") { u64::MAX } else { 0 },
             ..Capability::default()
         };
         let fault = "fault/network.partition";
@@ -153,5 +153,7 @@ mod tests {
         let expected = "2 pods of \"zone\", which may have more: i1 has no injector";
         assert!(unlimited.ends_with(expected), "{unlimited}");
         assert_eq!([capped, known], ["", ""]);
+        let hosts = TargetGroup { percent: 100, ..Default::default() };
+        assert!(plan_on(&fleet, hosts, "db:1").1.contains("i1 has no injector"));
     }
 }

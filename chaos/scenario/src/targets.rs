@@ -40,14 +40,12 @@ impl FleetHost {
         kinds.any(|kind| self.capability(&kind.capability()).is_some())
     }
 
-    /// Why this host can inject no host fault at all. An injector always reports on its pods.
+    /// Why this host can inject no host fault at all. Only an injector sets a maximum duration.
     fn absence(&self) -> Option<Absence> {
         if !self.prober.alive {
             return Some(Absence::Disconnected);
         }
-        let is_working = |c: &Capability| c.available && c.duration_max_us > 0;
-        let has_injector = self.capability(PODS_CAPABILITY).is_some()
-            || self.prober.capabilities.iter().any(is_working);
+        let has_injector = self.prober.capabilities.iter().any(|c| c.duration_max_us > 0);
         (self.allows_host_faults() && !has_injector).then_some(Absence::NoInjector)
     }
 

@@ -48,29 +48,32 @@ pub(crate) async fn relabel(
                 host.pods.iter().map(|pod| present.of(pod).unwrap_or(pod.clone())).collect();
         }
     }
-    if fleet.iter().any(FleetHost::may_hide_pods) && are_all_announced(spec, &fleet).await? {
+    if fleet.iter().any(FleetHost::may_hide_pods) && are_all_announced(spec, &fleet).await {
         // For example, the autoscaler has removed these nodes.
         fleet.iter_mut().filter(|host| host.may_hide_pods()).for_each(FleetHost::declare_no_pods);
     }
     Ok(fleet)
 }
 
-/// Whether a connected prober knows each running pod of the scenario's groups.
-async fn are_all_announced(spec: &ScenarioSpec, fleet: &[FleetHost]) -> Result<bool, String> {
+/// Whether the API server confirms that a connected prober knows each running pod of the
+/// scenario's groups.
+async fn are_all_announced(spec: &ScenarioSpec, fleet: &[FleetHost]) -> bool {
     let connected = fleet.iter().filter(|host| host.prober.alive);
     let known = connected.flat_map(|host| host.pods.iter()).map(|pod| (&pod.namespace, &pod.name));
     let known = BTreeSet::from_iter(known);
     for group in spec.targets.iter().flat_map(|group| &group.pods) {
         let selector = PodSelector::of_group(group);
-        let mut present = connect()?;
+        let Ok(mut present) = connect() else { return false };
         present.fields = "status.phase=Running";
-        present.read(&selector, &[]).await?;
+        if present.read(&selector, &[]).await.is_err() {
+            return false;
+        }
         let mut running = present.into_staying().filter(|pod| selector.matches(pod));
         if running.any(|pod| !known.contains(&(&pod.namespace, &pod.name))) {
-            return Ok(false);
+            return false;
         }
     }
-    Ok(true)
+    true
 }
 
 /// Gives a plan its guard, or notes why its labels are not confirmed. `fleet` has the labels of the
