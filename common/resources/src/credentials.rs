@@ -7,6 +7,9 @@ use probity_proto::v1::receiver_auth::Auth;
 use crate::define::*;
 use crate::secret_name::secret_ref;
 
+/// Limit for the bytes of a tenant, which each query sends in two headers.
+const TENANT_BYTES_MAX: usize = 1_000;
+
 fields! {
     struct SecretFields {
         /// The name of a file in the secrets directory of the host that uses the secret, or
@@ -58,4 +61,18 @@ fields! {
 /// How a coordinator authenticates to a service.
 pub(crate) fn auth() -> Type<Auth> {
     object(|f: AuthFields, _| f.bearer.or(f.basic)).flatten()
+}
+
+/// A tenant in Mimir or Cortex.
+pub(crate) fn tenant() -> Type<String> {
+    let parse = |text: &str| {
+        if text.len() > TENANT_BYTES_MAX || !text.bytes().all(|byte| byte.is_ascii_graphic()) {
+            return Err(format!(
+                "invalid tenant {text:?}: expected at most {TENANT_BYTES_MAX} characters of \
+                 ASCII, without spaces"
+            ));
+        }
+        Ok(text.to_owned())
+    };
+    parsed(parse, "team-a")
 }

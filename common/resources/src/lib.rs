@@ -16,6 +16,7 @@ mod credentials;
 mod define;
 pub mod discovery;
 mod docs;
+mod email_receiver;
 mod errors;
 pub mod greetings;
 pub mod import;

@@ -6,7 +6,7 @@ use probity_input::{Node, Value};
 use probity_proto::v1::receiver_auth::Auth;
 use probity_proto::v1::*;
 
-use crate::credentials::{basic, secret};
+use crate::credentials::{basic, secret, tenant};
 use crate::define::*;
 use crate::probe::fields::headers_with_secrets;
 use crate::probe::http_request::pairs;
@@ -14,8 +14,6 @@ use crate::read::At;
 use crate::receivers;
 use crate::urls::{http_url, service_url};
 
-/// Limit for the bytes of a tenant, which each query sends in two headers.
-const TENANT_BYTES_MAX: usize = 1_000;
 /// The parameters and the headers that each query sets itself.
 const OWN_PARAMETERS: [&str; 6] = ["query", "time", "start", "end", "step", "timeout"];
 const OWN_HEADERS: [&str; 5] =
@@ -158,19 +156,6 @@ fn connection(f: ConnectionFields, errors: &mut ValidationErrors) -> DataSourceS
 
 pub(super) fn url() -> Type<String> {
     service_url(receivers::url_without_api, "http://prometheus:9090")
-}
-
-pub(crate) fn tenant() -> Type<String> {
-    let parse = |text: &str| {
-        if text.len() > TENANT_BYTES_MAX || !text.bytes().all(|byte| byte.is_ascii_graphic()) {
-            return Err(format!(
-                "invalid tenant {text:?}: expected at most {TENANT_BYTES_MAX} characters of \
-                 ASCII, without spaces"
-            ));
-        }
-        Ok(text.to_owned())
-    };
-    parsed(parse, "team-a")
 }
 
 fields! {

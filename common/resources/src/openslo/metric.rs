@@ -147,7 +147,7 @@ fields! {
         /// The URL of the server, instead of metricSourceRef.
         url: Option<String> = data_source::url(),
         /// With url: the tenant in Mimir, Cortex or Thanos.
-        tenant: String = data_source::tenant(),
+        tenant: String = crate::credentials::tenant(),
         /// A key of OpenSLO v1alpha. It has no effect, and gets a warning.
         _query_type: () = note(),
         /// A key of OpenSLO v1alpha. It has no effect, and gets a warning.
