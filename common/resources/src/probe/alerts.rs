@@ -19,7 +19,7 @@ fields! {
         down_for: Option<u64> = duration(),
         /// Alerts when a certificate of the target's chain expires within this time, such as 14d.
         /// The value auto means 14d, or a quarter of the certificate's lifetime if that is less.
-        certificate_expires_within: Option<Condition> = string(certificate_limit, "14d"),
+        certificate_expires_within: Option<Condition> = certificate_limit(),
         /// Alerts when too many good runs take longer than this. It must be below the timeout.
         slower_than: Option<u64> = duration(),
         /// Alerts when a command with `format: nagios` has reported WARNING for this time, or
@@ -109,12 +109,15 @@ pub(super) fn check_certificate(
     }
 }
 
-fn certificate_limit(text: &str) -> Result<Condition, String> {
-    if text == "auto" {
-        return Ok(Condition::OverdueRenewal(CertificateOwner::Server.into()));
-    }
-    let us = units::parse_duration(text).map_err(|error| format!("{error}; auto is valid too"))?;
-    Ok(Condition::CertificateExpiresWithinUs(us))
+fn certificate_limit() -> Type<Condition> {
+    let parse = |text: &str| {
+        if text == "auto" {
+            return Ok(Condition::OverdueRenewal(CertificateOwner::Server.into()));
+        }
+        let us = units::parse_duration(text).map_err(|why| format!("{why}; auto is valid too"))?;
+        Ok(Condition::CertificateExpiresWithinUs(us))
+    };
+    string(parse, "14d")
 }
 
 fn percentile(text: &str) -> Result<u32, String> {

@@ -279,34 +279,7 @@ fn json_path(
         return found.into_iter().try_for_each(|value| json_age(path, value, max_us));
     }
     for value in found {
-        let in_order = |is_in_order: fn(&f64, &f64) -> bool| {
-            let in_quotes = || value.as_str()?.trim().parse().ok().filter(|n: &f64| n.is_finite());
-            let numbers = value.as_f64().or_else(in_quotes).zip(wanted.as_f64());
-            numbers.is_some_and(|(value, wanted)| is_in_order(&value, &wanted))
-        };
-        let fits = match comparison {
-            // `Exists` only needs a value, and the others were handled above.
-            JsonComparison::Exists
-            | JsonComparison::Absent
-            | JsonComparison::Count
-            | JsonComparison::MaxAge => true,
-            JsonComparison::Equals => equal(value, &wanted),
-            JsonComparison::NotEquals => !equal(value, &wanted),
-            JsonComparison::Matches => match (value, wanted.as_str()) {
-                (Value::String(text), Some(pattern)) => {
-                    patterns.regex(pattern)?.is_match(text.as_bytes())
-                }
-                (other, Some(pattern)) => {
-                    patterns.regex(pattern)?.is_match(other.to_string().as_bytes())
-                }
-                _ => false,
-            },
-            JsonComparison::Below => in_order(f64::lt),
-            JsonComparison::AtMost => in_order(f64::le),
-            JsonComparison::Above => in_order(f64::gt),
-            JsonComparison::AtLeast => in_order(f64::ge),
-        };
-        if !fits {
+        if !json_fits(patterns, value, comparison, &wanted)? {
             return body_mismatch(format!(
                 "{path} is {}, want {} {wanted}",
                 excerpt(&value.to_string()),
@@ -315,6 +288,41 @@ fn json_path(
         }
     }
     Ok(())
+}
+
+fn json_fits(
+    patterns: &Patterns,
+    value: &Value,
+    comparison: JsonComparison,
+    wanted: &Value,
+) -> Result<bool, Failure> {
+    let in_order = |is_in_order: fn(&f64, &f64) -> bool| {
+        let in_quotes = || value.as_str()?.trim().parse().ok().filter(|n: &f64| n.is_finite());
+        let numbers = value.as_f64().or_else(in_quotes).zip(wanted.as_f64());
+        numbers.is_some_and(|(value, wanted)| is_in_order(&value, &wanted))
+    };
+    Ok(match comparison {
+        // `Exists` only needs a value, and the caller handles the others.
+        JsonComparison::Exists
+        | JsonComparison::Absent
+        | JsonComparison::Count
+        | JsonComparison::MaxAge => true,
+        JsonComparison::Equals => equal(value, wanted),
+        JsonComparison::NotEquals => !equal(value, wanted),
+        JsonComparison::Matches => match (value, wanted.as_str()) {
+            (Value::String(text), Some(pattern)) => {
+                patterns.regex(pattern)?.is_match(text.as_bytes())
+            }
+            (other, Some(pattern)) => {
+                patterns.regex(pattern)?.is_match(other.to_string().as_bytes())
+            }
+            _ => false,
+        },
+        JsonComparison::Below => in_order(f64::lt),
+        JsonComparison::AtMost => in_order(f64::le),
+        JsonComparison::Above => in_order(f64::gt),
+        JsonComparison::AtLeast => in_order(f64::ge),
+    })
 }
 
 fn json_age(path: &str, value: &Value, max_us: u64) -> Result<(), Failure> {

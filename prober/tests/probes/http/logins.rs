@@ -22,7 +22,8 @@ async fn cookie_of_a_redirect_replaces_the_own_one_in_a_single_header() {
     .await;
 
     let result = probe(&format!(
-        "target: http://{site}/login\nhttp: {{followRedirects: 1, headers: {{Cookie: s=guest; a=1}}, \
+        "target: http://{site}/login\nhttp: {{followRedirects: 1, \
+         headers: {{Cookie: s=guest; a=1}}, \
          expect: {{body: [{{equals: 'cookie: a=1; s=member'}}]}}}}"
     ))
     .await;
@@ -44,7 +45,8 @@ async fn capture_from_html_is_decoded_and_still_found_in_html() {
         });
 
         let result = probe(&format!(
-            "target: http://{}/\nhttp: {{requests: [{{capture: {{v: {{matches: 'v=\"([^\"]+)'}}}}}}, \
+            "target: http://{}/\n\
+             http: {{requests: [{{capture: {{v: {{matches: 'v=\"([^\"]+)'}}}}}}, \
              {{body: $(captures.v), expect: {{body: [{{contains: 'v=\"$(captures.v)'}}]}}}}]}}",
             site.address
         ))

@@ -208,8 +208,7 @@ fn of_expectation(
     let subject = &*subject;
     let probe = probe_of(state, plan, expectation);
     let is_about_runs = matches!(expectation.expect, Some(Expect::Verdict(_)));
-    let expects_up = matches!(&expectation.expect, Some(Expect::Verdict(e)) if e.verdict() == Verdict::Up)
-        && !expects_outage(expectation);
+    let expects_up = expects_up(expectation);
     let case = |clock| Case { state, day, plan, clock, subject, probe, is_about_runs, expects_up };
     let cases: Vec<Case<'_>> =
         clocks::of_step(state, plan, &expectation.step).into_iter().map(case).collect();
@@ -220,12 +219,7 @@ fn of_expectation(
     match &expectation.expect {
         Some(Expect::Verdict(e)) if e.explores => {}
         Some(Expect::Verdict(e)) if e.outage_max_us > 0 => {
-            let outage =
-                if state.follows(Rule::Proof) { failover::outage } else { older_stores::outage };
-            for case in &cases {
-                lines.push(outage(case, e.outage_max_us));
-                lines.extend(e.errors_max_ppm.map(|max_ppm| steady::errors(case, max_ppm)));
-            }
+            lines.extend(cases.iter().flat_map(|case| of_short_outage(case, e)));
         }
         Some(Expect::Move(e)) => lines.extend(cases.iter().flat_map(|c| moved::lines(c, e))),
         Some(Expect::Ready(e)) => {
@@ -265,6 +259,21 @@ fn of_expectation(
     }
     cases.iter().for_each(|case| note_breaking_level(case, &mut lines));
     cases.iter().for_each(|case| note_zones_inside(case, &mut lines));
+    lines
+}
+
+/// Whether an expectation is that the service works throughout.
+fn expects_up(expectation: &Expectation) -> bool {
+    matches!(&expectation.expect, Some(Expect::Verdict(e)) if e.verdict() == Verdict::Up)
+        && !expects_outage(expectation)
+}
+
+/// The lines of an expectation that limits the length of an outage.
+fn of_short_outage(case: &Case<'_>, limits: &VerdictExpectation) -> Vec<Line> {
+    let is_current = case.state.follows(Rule::Proof);
+    let outage = if is_current { failover::outage } else { older_stores::outage };
+    let mut lines = vec![outage(case, limits.outage_max_us)];
+    lines.extend(limits.errors_max_ppm.map(|max_ppm| steady::errors(case, max_ppm)));
     lines
 }
 
