@@ -162,7 +162,7 @@ fn http_expectations() {
     expect(
         "body: [{jsonPath: $.a}]",
         "2:24: spec.http.expect.body[0]: the comparison is missing (expected one of equals, \
-         notEquals, below, atMost, above, atLeast, matches, exists, count, minItems)",
+         notEquals, below, atMost, above, atLeast, matches, exists, count, minItems, maxAge)",
     );
     expect(
         "body: [{jsonPath: $.a, below: x}]",

@@ -213,13 +213,15 @@ async fn starttls_is_repeated_for_openssl_and_both_libraries_send_close_notify()
                 tcp.write_all(b"+OK go\r\n").await.unwrap();
                 let Some(mut stream) = accept(&context, tcp).await else { return };
                 // Without close_notify, OpenSSL reports an error.
-                let _ = ends.send(stream.read(&mut [0]).await.map_err(|e| e.to_string()));
+                let mut said = String::new();
+                let read = stream.read_to_string(&mut said).await;
+                let _ = ends.send(read.map(|_| said).map_err(|e| e.to_string()));
             }
         });
         let target = format!("shop.test:{}", address.await.port());
         for kind in ["tls: {starttls: pop3, CA}", "tcp: {starttls: pop3, tls: {CA}}"] {
             assert_reason(&probe(&spec(&target, &kind.replace("CA", &own.as_ca()))).await, Good);
-            assert_eq!(ended.recv().await, Some(Ok(0)), "{ciphers}, {kind}");
+            assert_eq!(ended.recv().await, Some(Ok("QUIT\r\n".to_owned())), "{ciphers}, {kind}");
         }
     }
 }
