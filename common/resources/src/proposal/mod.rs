@@ -395,8 +395,8 @@ fn rejection_note(scheme: &str, said: &str) -> String {
     match scheme {
         "redis" | "rediss" => "Redis asks for a password first, so the probe stays good while \
             Redis loads its data. To see that, change the target to tcp://HOST:PORT (for TLS, with \
-            ?tls), and write tcp: {send: \"AUTH $(secrets.NAME)\\r\\nPING\\r\\n\", expect: \
-            '\\+PONG'}."
+            ?tls), and write tcp: {dialogue: [{send: \"AUTH $(secrets.NAME)\\r\\n\"}, \
+            {expect: OK}, {send: \"PING\\r\\n\"}, {expect: PONG}]}."
             .to_owned(),
         "postgres" | "postgresql" => format!(
             "The server rejects the probe, which counts as good, and logs an error for each run: \
