@@ -69,7 +69,7 @@ pub use probe::{
 pub use problem::Problem;
 pub use read::choose;
 pub use receivers::http_proxy_url;
-pub use recognition::{has_resources, resembles_resources};
+pub use recognition::{has_gatus_endpoints, has_resources, resembles_resources};
 pub use secret_name::{kubernetes_secret, secret_name};
 pub use status_page::{
     STATUS_PAGE_ORIGINS_MAX, STATUS_PAGE_PROBES_MAX, logo_url, web_color, web_origin,
@@ -89,7 +89,7 @@ use parameters::{Given, Parameters};
 use probe::target_references;
 use probe::unusable_targets::{self, Origin, Unusable};
 use read::At;
-use recognition::listed;
+use recognition::{is_of_gatus, listed};
 use stored_document::SERVER_KEYS;
 
 /// Limit for the number of documents that are applied together.
@@ -307,6 +307,10 @@ impl<'f> Reader<'f> {
         if self.documents > DOCUMENTS_MAX {
             let message = format!("more than {DOCUMENTS_MAX} documents in one apply");
             return errors.add("", (tree.line, tree.column), message, "apply fewer at a time");
+        }
+        if is_of_gatus(&tree) {
+            let hint = format!("convert it with `probity import gatus {}`", file.name);
+            return errors.add("", tree.place(), "this is a configuration of Gatus", hint);
         }
         let converted = match &mut self.manifests {
             Some(manifests) => manifests.convert(tree, errors),

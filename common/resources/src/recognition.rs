@@ -49,6 +49,23 @@ pub fn resembles_resources(text: &str) -> bool {
     is_own_type(field("apiVersion:"), field("kind:"))
 }
 
+/// Whether a text is a configuration of Gatus.
+pub fn has_gatus_endpoints(text: &str) -> bool {
+    let documents = tree::parse(text, &mut tree::Remaining::default()).unwrap_or_default();
+    documents.iter().any(is_of_gatus)
+}
+
+/// Whether a document is a configuration of Gatus.
+pub(crate) fn is_of_gatus(document: &Node) -> bool {
+    let has_item_with = |list: &str, key: &str| {
+        let items = document.get(list).and_then(|list| list.items().ok()).unwrap_or_default();
+        items.iter().any(|item| item.get(key).is_some())
+    };
+    document.get("kind").is_none()
+        && (has_item_with("endpoints", "conditions")
+            || has_item_with("external-endpoints", "token"))
+}
+
 fn is_own_type(version: &str, kind: &str) -> bool {
     match version.split_once('/') {
         Some((group, _)) => suggest(group, &["probity", "openslo"]).is_some(),

@@ -4,6 +4,7 @@ mod alert_errors;
 mod bounds;
 mod chaostoolkit;
 mod chats;
+mod import_gatus;
 mod import_prometheus;
 mod import_slos;
 mod maintenance_errors;

@@ -4,6 +4,7 @@ pub(crate) mod args;
 mod blackbox;
 mod chaostoolkit;
 mod files;
+mod gatus;
 mod prometheus;
 mod slos;
 
@@ -14,6 +15,7 @@ pub(crate) fn run(command: ImportCommand) -> Outcome {
     match command {
         ImportCommand::Blackbox(args) => blackbox::run(args),
         ImportCommand::Chaostoolkit(args) => chaostoolkit::run(args),
+        ImportCommand::Gatus { path } => gatus::run(&path),
         ImportCommand::Prometheus(args) => prometheus::run(&args),
         ImportCommand::Sloth { slos, period } => slos::sloth(&slos, period),
         ImportCommand::Pyrra(args) => slos::pyrra(&args),

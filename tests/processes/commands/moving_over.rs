@@ -1,4 +1,4 @@
-//! Tests of the commands that import from Sloth and Prometheus, and that export rules.
+//! Tests of the commands that import from Gatus, Sloth and Prometheus, and that export rules.
 
 use std::path::Path;
 use std::process::Command as Process;
@@ -61,6 +61,35 @@ fn imported_jobs_get_the_options_of_their_module_but_no_secret() {
     }
     assert!(!format!("{done:?}").contains("hush"), "{done:?}");
     output(&["validate", "-f", &write(dir.path(), "probes.yaml", &done.out)]);
+}
+
+#[test]
+fn directory_of_gatus_is_imported_and_a_loss_fails_the_command() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let endpoint = |name: &str, condition: &str| {
+        format!("endpoints: [{{name: {name}, url: 'tcp://a.test:1', conditions: ['{condition}']}}]")
+    };
+    write(dir.path(), ".hidden.yml", &endpoint("a", "[CONNECTED] == true"));
+    write(dir.path(), "unread.json", "[");
+    let path = dir.path().display().to_string();
+
+    let complete = output(&["import", "gatus", &path]);
+    write(dir.path(), "b.yaml", &endpoint("b", "[IP] == 192.0.2.1"));
+    let done = run(&["import", "gatus", &path]);
+
+    assert_eq!(done.code, 1, "{done:?}");
+    assert!(done.err.contains("2 endpoints, but the notes name 1 as incomplete"), "{done:?}");
+    output(&["validate", "-f", &write(dir.path(), "probes.yaml", &complete)]);
+}
+
+#[test]
+fn file_of_gatus_is_not_taken_for_a_list_of_targets() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let file = write(dir.path(), "g.yaml", "endpoints: [{conditions: [a]}]");
+
+    let done = run(&["add", &file]);
+
+    assert!(done.err.contains(&format!("`probity import gatus {file}`")), "{done:?}");
 }
 
 /// The core of a coordinator, to which the test commits counts.

@@ -1,5 +1,5 @@
 //! Converts the files of other programs to resources:
-//! Sloth, Pyrra, Prometheus, blackbox_exporter and Chaos Toolkit.
+//! Gatus, Sloth, Pyrra, Prometheus, blackbox_exporter and Chaos Toolkit.
 //!
 //! Each SLO and each job is converted alone, so one that cannot be kept does not stop the others.
 //! Notes name each part that is left out or that behaves differently. The parser of resources has
@@ -8,6 +8,7 @@
 mod alert_texts;
 pub mod blackbox;
 pub mod chaostoolkit;
+pub mod gatus;
 mod known_modules;
 pub(crate) mod nodes;
 pub mod prometheus;

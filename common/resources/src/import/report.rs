@@ -26,10 +26,14 @@ pub struct Imported {
     pub documents: Vec<serde_json::Value>,
     /// What is not kept, and what the resources need to run. Most notes begin with a place.
     pub notes: Vec<String>,
-    /// The number of SLOs or jobs that have resources.
+    /// The number of SLOs, jobs or endpoints that have resources.
     pub converted: usize,
-    /// The number of SLOs, jobs or targets that have none.
+    /// The number of SLOs, jobs, targets or endpoints that have none.
     pub left_out: usize,
+    /// The number of converted endpoints that have lost a condition or a notification.
+    pub incomplete: usize,
+    /// The number of other settings of Gatus that have no equivalent.
+    pub lost_settings: usize,
 }
 
 /// A resource, as people write it.
@@ -47,6 +51,8 @@ pub(super) struct Metadata {
     pub(super) name: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) namespace: Option<String>,
+    #[serde(rename = "displayName", skip_serializing_if = "Option::is_none")]
+    pub(super) display_name: Option<String>,
     #[serde(skip_serializing_if = "Labels::is_empty")]
     pub(super) labels: Labels,
     #[serde(skip_serializing_if = "Labels::is_empty")]
@@ -67,17 +73,28 @@ impl<S: Serialize> Document<S> {
 
     /// Returns the document, or the first reason why `validate` would refuse it.
     pub(super) fn checked(&self) -> Result<Checked, String> {
-        let value = serde_json::to_value(self).map_err(|error| error.to_string())?;
+        self.checked_except(|_| false).map_err(|Invalid(why)| why)
+    }
+
+    /// Like [`Self::checked`], but accepts some problems.
+    pub(super) fn checked_except(
+        &self,
+        is_accepted: impl Fn(&Problem) -> bool,
+    ) -> Result<Checked, Invalid> {
+        let value = serde_json::to_value(self).map_err(|error| Invalid(error.to_string()))?;
         let file = SourceFile { name: String::new(), text: value.to_string() };
         let bytes = file.text.len();
         let parsed = crate::parse(&[file], "default");
         let targets = parsed.resources.iter().flat_map(|resource| resource.unusable_targets());
-        match parsed.problems.iter().cloned().chain(targets).next() {
-            Some(problem) => Err(format!("{} {}: {}", self.kind, problem.path, problem.message)),
+        match parsed.problems.iter().cloned().chain(targets).find(|p| !is_accepted(p)) {
+            Some(p) => Err(Invalid(format!("{} {}: {}", self.kind, p.path, p.message))),
             None => Ok(Checked { value, bytes }),
         }
     }
 }
+
+/// The reason why the parser rejects a document.
+pub(super) struct Invalid(pub(super) String);
 
 /// A document that the parser accepts.
 pub(super) struct Checked {

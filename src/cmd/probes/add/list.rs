@@ -71,6 +71,11 @@ fn read_list(argument: &str) -> Result<Option<String>, String> {
         _ => text::read_file(path, LIST_BYTES_MAX),
     };
     let text = read.map_err(|e| format!("cannot read {argument}: {e}"))?;
+    if probity_resources::has_gatus_endpoints(&text) {
+        return Err(format!(
+            "{argument} is a file of Gatus: run `probity import gatus {argument}`"
+        ));
+    }
     if probity_resources::has_resources(&text) { Err(of_resources) } else { Ok(Some(text)) }
 }
 

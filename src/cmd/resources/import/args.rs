@@ -14,6 +14,12 @@ pub(crate) enum ImportCommand {
     Blackbox(BlackboxImportArgs),
     /// Create a Scenario and its Probes from an experiment of Chaos Toolkit
     Chaostoolkit(ChaosToolkitArgs),
+    /// Create Probes, Receivers, Routes and a StatusPage from a configuration of Gatus; exits with
+    /// 1 when a part has no equivalent
+    Gatus {
+        /// The configuration's file or directory; - is standard input
+        path: PathBuf,
+    },
     /// Create Probes from the blackbox jobs of a prometheus.yml; exits with 1 when a job or a
     /// target is left out
     Prometheus(PrometheusImportArgs),

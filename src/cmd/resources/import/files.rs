@@ -1,4 +1,4 @@
-//! The input and the output that the imports of SLOs and of jobs share.
+//! The input and the output that the imports of SLOs, of jobs and of endpoints share.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -15,11 +15,11 @@ pub(super) fn read_sources(paths: &[PathBuf]) -> Result<Vec<SourceFile>, Fail> {
     Ok(files.map(|file| SourceFile { name: file.name, text: file.text }).collect())
 }
 
-/// Prints the resources and the notes. The exit code is 1 if anything whole is left out. `what` is
+/// Prints the resources and the notes. The exit code is 1 if the import counts a loss. `what` is
 /// the singular of what was imported.
 pub(super) fn print_imported(imported: Result<Imported, Problem>, what: &str) -> Outcome {
     let imported = imported.map_err(|problem| Fail::no(problem.to_string()))?;
-    let Imported { documents, notes, converted, left_out } = imported;
+    let Imported { documents, notes, converted, left_out, incomplete, lost_settings } = imported;
     notes.iter().for_each(|note| print_err!("note: {note}"));
     if documents.is_empty() {
         return Err(Fail::no(format!("no {what} was imported")));
@@ -28,8 +28,16 @@ pub(super) fn print_imported(imported: Result<Imported, Problem>, what: &str) ->
     let texts: Vec<String> = documents.iter().map(|d| yaml_text(d).trim_end().to_owned()).collect();
     print_text(&texts.join("\n---\n"));
     let summary = format!("imported {converted} {what}{}", if converted == 1 { "" } else { "s" });
-    if left_out > 0 {
-        return Err(Fail::no(format!("{summary}, but the notes name {left_out} as left out")));
+    let settings = if lost_settings == 1 { "setting as not kept" } else { "settings as not kept" };
+    let losses =
+        [(left_out, "as left out"), (incomplete, "as incomplete"), (lost_settings, settings)];
+    let losses: Vec<String> = losses
+        .iter()
+        .filter(|(count, _)| *count > 0)
+        .map(|(n, how)| format!("{n} {how}"))
+        .collect();
+    if !losses.is_empty() {
+        return Err(Fail::no(format!("{summary}, but the notes name {}", losses.join(" and "))));
     }
     print_err!("{summary}; check the result with `probity validate -f FILE`");
     Ok(ExitCode::SUCCESS)

@@ -1,0 +1,307 @@
+//! Converts the alerts of an endpoint to those of its probe, and their providers to receivers.
+//!
+//! A route selects the probes that have its label, such as `notify_slack: "true"`. If the alerts of
+//! an endpoint have different thresholds, their routes also select the rule.
+
+use std::collections::BTreeSet;
+
+use probity_input::Node;
+use probity_proto::ResourceKind;
+use probity_proto::secret_refs::START;
+use probity_proto::units::format_duration;
+use serde_json::{Value, json};
+
+use super::conversion::{Conversion, has_word};
+use super::source::{keys, overlay};
+use crate::import::nodes::{
+    Refusal, duration, flag, given, list, mapping, parsed, required, text, text_of,
+};
+use crate::import::report::Document;
+use crate::import::secrets::has_secret;
+
+const ALERT_KEYS: &str = "type enabled failure-threshold success-threshold description \
+    send-on-resolved minimum-reminder-interval provider-override";
+
+/// The providers that have a receiver. Each has the keys that are kept, of which the first has the
+/// credential. If the receiver's URL is composed of several keys, its form follows.
+const PROVIDERS: [(&str, &str, &str); 15] = [
+    ("slack", "webhook-url", ""),
+    ("teams", "webhook-url", ""),
+    ("teams-workflows", "webhook-url", ""),
+    ("discord", "webhook-url", ""),
+    ("googlechat", "webhook-url", ""),
+    ("mattermost", "webhook-url", ""),
+    ("pagerduty", "integration-key", ""),
+    ("opsgenie", "api-key", ""),
+    ("email", "from username password host port to", ""),
+    ("custom", "url method body headers placeholders", ""),
+    (
+        "telegram",
+        "token id api-url",
+        "https://api.telegram.org/bot<token>/sendMessage?chat_id=<id>",
+    ),
+    ("ntfy", "topic url token", "<url, or else https://ntfy.sh>/<topic>"),
+    ("gotify", "token server-url", "<server-url>/message?token=<token>"),
+    (
+        "pushover",
+        "application-token user-key",
+        "https://api.pushover.net/1/messages.json?token=<application-token>&user=<user-key>",
+    ),
+    (
+        "matrix",
+        "access-token server-url internal-room-id",
+        "<server-url>/_matrix/client/v3/rooms/<internal-room-id>/send/m.room.message\
+         ?access_token=<access-token>",
+    ),
+];
+
+/// The other providers of Gatus. It ignores any further key under `alerting`.
+const OTHER_PROVIDERS: &str = "aws-ses clickup datadog gitea github gitlab homeassistant ifttt \
+    ilert incident-io line messagebird n8n newrelic plivo rocketchat sendgrid signal signl4 splunk \
+    squadcast twilio vonage webex zapier zulip";
+
+struct Alert {
+    /// Its settings, over the provider's `default-alert`.
+    node: Node,
+    failures: u64,
+    successes: u64,
+    reminder_us: Option<u64>,
+    receiver: Option<String>,
+}
+
+impl Conversion<'_> {
+    /// Gives the probe its alerts, and the labels of their routes.
+    pub(super) fn alerts(
+        &mut self,
+        endpoint: &Node,
+        interval_us: u64,
+        probe: &mut Document<Value>,
+    ) -> Result<(), Refusal> {
+        let mut alerts = Vec::new();
+        for node in list(endpoint, "alerts")? {
+            match self.alert(node, text_of(endpoint, "group")?) {
+                Ok(alert) => alerts.extend(alert),
+                Err(why) => self.lose(why.place, &format!("an alert: {}", why.message)),
+            }
+        }
+        let thresholds: BTreeSet<u64> = alerts.iter().map(|alert| alert.failures).collect();
+        let rule = |failures: u64| (thresholds.len() > 1).then(|| format!("after-{failures}"));
+        let conditions = thresholds.iter().map(|&failures| {
+            // The first failure is at the start of this time.
+            let down_for = format_duration(interval_us.saturating_mul(failures - 1));
+            match rule(failures) {
+                Some(name) => json!({"downFor": down_for, "name": name}),
+                None => json!({"downFor": down_for}),
+            }
+        });
+        let Some(successes) = alerts.iter().map(|alert| alert.successes).max() else {
+            return Ok(());
+        };
+        probe.spec["alerts"] = conditions.collect();
+        if probe.spec.get("push").is_none() {
+            if thresholds.contains(&1) {
+                probe.spec["verdict"]["downAfter"] = 1.into();
+            }
+            if successes != 2 {
+                probe.spec["verdict"]["recoverAfter"] = successes.min(100).into();
+            }
+        }
+        let mut descriptions = BTreeSet::new();
+        for alert in &alerts {
+            descriptions.insert(text_of(&alert.node, "description")?);
+            let Some(receiver) = &alert.receiver else { continue };
+            let label = self.route(alert, receiver, rule(alert.failures))?;
+            probe.metadata.labels.insert(label, "true".to_owned());
+        }
+        descriptions.retain(|text| !text.is_empty());
+        let description = Vec::from_iter(descriptions).join("; ");
+        if has_secret(&description) {
+            let what = "a description, because it has a URL with a password or a token";
+            self.lose_setting(endpoint.place_of("alerts"), what);
+        } else if !description.is_empty() {
+            probe.metadata.annotations.insert("description".to_owned(), description);
+        }
+        Ok(())
+    }
+
+    /// Returns `None` for an alert that is disabled.
+    fn alert(&mut self, own: &Node, group: &str) -> Result<Option<Alert>, Refusal> {
+        let kind = text(required(own, "type")?)?;
+        self.alert_types.insert(kind.to_owned());
+        let is_known = has_word(OTHER_PROVIDERS, kind) || PROVIDERS.iter().any(|row| row.0 == kind);
+        let providers = given(&self.source.root, "alerting");
+        let provider = providers.and_then(|all| given(all, kind).filter(|_| is_known));
+        let defaults = provider.and_then(|provider| given(provider, "default-alert"));
+        let node = overlay(&[Some(own), defaults], own.place());
+        self.ignore_other_keys(&node, ALERT_KEYS);
+        if flag(&node, "enabled")? == Some(false) {
+            self.note(own.place(), "ignored: an alert that is disabled");
+            return Ok(None);
+        }
+        let count = |key: &str, default: u64| {
+            let number = |text: &str| text.parse::<u32>().or(Err("expected a number".to_owned()));
+            Ok(parsed(&node, key, number)?.filter(|n| *n > 0).map_or(default, u64::from))
+        };
+        let failures = count("failure-threshold", 3)?;
+        let successes = count("success-threshold", 2)?;
+        let reminder_us = duration(&node, "minimum-reminder-interval")?.filter(|us| *us > 0);
+        if flag(&node, "send-on-resolved")? != Some(true) {
+            self.note(own.place(), "differs: receivers are also notified when an alert resolves");
+        }
+        let receiver = match provider.map(|provider| self.receiver(own, provider, group)) {
+            Some(Ok(name)) => Some(name),
+            Some(Err(why)) => {
+                self.lose(why.place, &format!("the notification by {kind}: {}", why.message));
+                None
+            }
+            None => {
+                let message = format!("Gatus has no provider {kind}, so the alert has no route");
+                self.note(own.place(), &message);
+                None
+            }
+        };
+        Ok(Some(Alert { node, failures, successes, reminder_us, receiver }))
+    }
+
+    /// Returns the label that selects the route.
+    fn route(
+        &mut self,
+        alert: &Alert,
+        receiver: &str,
+        rule: Option<String>,
+    ) -> Result<String, Refusal> {
+        let mut spec = json!({"receivers": [receiver]});
+        let mut words = receiver.to_owned();
+        if let Some(rule) = rule {
+            words += &format!(" {rule}");
+            spec["match"]["rule"] = rule.into();
+        }
+        if let Some(every) = alert.reminder_us.map(format_duration) {
+            words += &format!(" every {every}");
+            spec["repeatEvery"] = every.into();
+        }
+        if let Some(label) = self.routes.get(&words) {
+            return Ok(label.clone());
+        }
+        let name = self.name(&alert.node, "route", &words);
+        let label = format!("notify_{}", name.replace('-', "_"));
+        spec["match"][&label] = "true".into();
+        self.add(&alert.node, &Document::new(ResourceKind::Route, &name, None, spec))?;
+        self.routes.insert(words, label.clone());
+        Ok(label)
+    }
+
+    /// Returns the name of the receiver of an alert. Each override has a receiver of its own.
+    fn receiver(&mut self, alert: &Node, provider: &Node, group: &str) -> Result<String, Refusal> {
+        let kind = text_of(alert, "type")?;
+        let (_, kept, url_form) = (PROVIDERS.into_iter().find(|row| row.0 == kind))
+            .ok_or_else(|| Refusal::at(alert, "Probity has no such receiver"))?;
+        let of_alert = mapping(alert, "provider-override")?;
+        let is_of_group = |node: &&Node| given(node, "group").and_then(Node::text) == Some(group);
+        let of_group = list(provider, "overrides")?.iter().find(is_of_group);
+        let node = overlay(&[of_alert, of_group, Some(provider)], provider.place());
+        self.lose_other_settings(&node, &format!("{kept} default-alert overrides group"));
+        let values = kept.split(' ').map(|key| given(&node, key).map(Node::json));
+        let identity = json!([kind, values.collect::<Vec<_>>()]).to_string();
+        if let Some(name) = self.receivers.get(&identity) {
+            return Ok(name.clone());
+        }
+        let overrides = |layer: Option<&Node>| {
+            layer.is_some_and(|layer| keys(layer).any(|(key, _)| has_word(kept, key)))
+        };
+        let suffix = if overrides(of_alert) || overrides(of_group) { group } else { "" };
+        let credential = required(&node, kept.split(' ').next().unwrap_or_default())?;
+        // A custom provider can be rejected, and must not use up a name each time.
+        let custom = (kind == "custom").then(|| self.custom(&node)).transpose()?;
+        let name = self.name(credential, "receiver", &format!("{kind} {suffix}"));
+        let spec = if kind == "email" {
+            json!({"email": self.email(&node, &name)?})
+        } else {
+            let secret = match url_form {
+                "" => self.secret_ref(credential, &name)?,
+                form => {
+                    json!({"secretRef": self.new_secret(credential, &format!("{name} url"), form)})
+                }
+            };
+            let mut webhook = custom.unwrap_or(json!({"format": kind.replace("chat", "-chat")}));
+            webhook["url"] = secret.clone();
+            if let ("ntfy", Some(token)) = (kind, given(&node, "token")) {
+                webhook["token"] = self.secret_ref(token, &format!("{name} token"))?;
+            }
+            match kind {
+                "slack" => json!({"slack": {"url": secret}}),
+                "teams" | "teams-workflows" => json!({"teams": {"url": secret}}),
+                "pagerduty" => json!({"pagerduty": {"routingKey": secret}}),
+                "opsgenie" => json!({"opsgenie": {"apiKey": secret}}),
+                _ => json!({"webhook": webhook}),
+            }
+        };
+        self.add(&node, &Document::new(ResourceKind::Receiver, &name, None, spec))?;
+        self.receivers.insert(identity, name.clone());
+        Ok(name)
+    }
+
+    fn email(&mut self, node: &Node, name: &str) -> Result<Value, Refusal> {
+        let field = |key: &str| text(required(node, key)?);
+        let (from, port) = (field("from")?, field("port")?);
+        let to: Vec<&str> = field("to")?.split(',').map(str::trim).collect();
+        let mut email =
+            json!({"server": format!("{}:{port}", field("host")?), "from": from, "to": to});
+        if port == "465" {
+            email["tls"] = "implicit".into();
+        } else if port != "587" {
+            let message = "differs: the mail server must offer STARTTLS, unless you set email.tls";
+            self.note(node.place_of("port"), message);
+        }
+        if let Some(password) = given(node, "password").filter(|node| node.text() != Some("")) {
+            let password = self.secret_ref(password, &format!("{name} password"))?;
+            let username = given(node, "username").map_or(Ok(from), text)?;
+            email["auth"]["basic"] = json!({"username": username, "password": password});
+        }
+        Ok(email)
+    }
+
+    /// The options of a webhook with the provider's own body, except for its URL.
+    fn custom(&mut self, node: &Node) -> Result<Value, Refusal> {
+        let url = required(node, "url")?;
+        if ["[ALERT_", "[ENDPOINT_", "[RESULT_"]
+            .iter()
+            .any(|p| url.text().is_some_and(|url| url.contains(p)))
+        {
+            return Err(Refusal::at(url, "the URL of a webhook cannot have placeholders"));
+        }
+        if !text_of(node, "method")?.eq_ignore_ascii_case("POST") {
+            return Err(Refusal::at(node, "a webhook always uses the method POST"));
+        }
+        let at = required(node, "body")?;
+        let body = self.public_body(at, text(at)?).filter(|body| !body.contains(START));
+        let body =
+            body.ok_or_else(|| Refusal::at(at, "a webhook's body cannot have a credential"))?;
+        let words =
+            given(node, "placeholders").and_then(|all| all.get("ALERT_TRIGGERED_OR_RESOLVED"));
+        let [firing, resolved] = ["TRIGGERED", "RESOLVED"]
+            .map(|word| words.and_then(|words| words.get(word)?.text()).unwrap_or(word));
+        let status = format!(
+            "{{% if status == 'firing' %}}{firing:.200}{{% else %}}{resolved:.200}{{% endif %}}"
+        );
+        let mut template = body.trim().to_owned();
+        let content_type =
+            if template.starts_with('{') { "application/json" } else { "text/plain" };
+        for (placeholder, value) in [
+            ("[ALERT_DESCRIPTION]", "{{ summary }}"),
+            ("[ENDPOINT_NAME]", "{{ labels.probe }}"),
+            ("[ENDPOINT_GROUP]", "{{ labels.group }}"),
+            ("[ENDPOINT_URL]", "{{ target }}"),
+            ("[RESULT_ERRORS]", "{{ description }}"),
+            ("[RESULT_CONDITIONS]", "{{ description }}"),
+            ("[ALERT_TRIGGERED_OR_RESOLVED]", &status),
+        ] {
+            template = template.replace(placeholder, value);
+        }
+        let mut headers = self.headers(node, "custom")?;
+        let own = headers.keys().find(|name| name.eq_ignore_ascii_case("content-type")).cloned();
+        let content_type =
+            own.and_then(|name| headers.remove(&name)).unwrap_or(content_type.into());
+        Ok(json!({"headers": headers, "body": {"template": template, "contentType": content_type}}))
+    }
+}

@@ -1,0 +1,431 @@
+//! Converts the conditions of an endpoint to the expectations of a probe.
+//!
+//! Gatus compares texts with `==` and `!=`, and whole numbers with the other operators. A condition
+//! on a value with few possibilities, such as the status, is evaluated here for each of them.
+
+use std::sync::LazyLock;
+
+use probity_proto::secret_refs::is_credential_name;
+use probity_proto::units::parse_duration;
+use regex::{Regex, escape};
+use serde_json::{Value, json};
+
+use super::source::VARIABLE;
+
+const DAY_MS: u64 = 86_400_000;
+/// A shorter text under a name such as `auth` is taken for a state, such as `UP`.
+const CREDENTIAL_BYTES_MIN: usize = 16;
+const NO_EQUIVALENT: &str = "a probe of this kind has no equivalent";
+const NEVER_HOLDS: &str = "no response can fulfil it";
+
+/// The reason why a condition is not kept.
+type Loss = &'static str;
+/// How a condition that is kept differs.
+type Difference = Option<&'static str>;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    Http,
+    Dns,
+    Tcp,
+    Udp,
+    Icmp,
+    Tls,
+    StartTls,
+    Grpc,
+    WebSocket,
+    Ssh,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Operator {
+    Equal,
+    NotEqual,
+    AtMost,
+    AtLeast,
+    Above,
+    Below,
+}
+use Operator::*;
+
+/// In the order in which Gatus looks for them, each with its meaning if the sides are swapped.
+const OPERATORS: [(&str, Operator, Operator); 6] = [
+    (" == ", Equal, Equal),
+    (" != ", NotEqual, NotEqual),
+    (" <= ", AtMost, AtLeast),
+    (" >= ", AtLeast, AtMost),
+    (" > ", Above, Below),
+    (" < ", Below, Above),
+];
+
+struct Condition<'t> {
+    /// `len`, `has`, or empty.
+    function: &'t str,
+    /// In upper case, without brackets.
+    placeholder: String,
+    /// What follows `[BODY]`.
+    path: &'t str,
+    operator: Operator,
+    value: &'t str,
+}
+
+fn argument<'t>(text: &'t str, function: &str) -> Option<&'t str> {
+    text.strip_prefix(function)?.strip_prefix('(')?.strip_suffix(')')
+}
+
+/// Splits a side such as `len([BODY].items)` into its function, its placeholder and its path.
+fn subject(side: &str) -> Option<(&str, String, &str)> {
+    const PLACEHOLDERS: &str = "STATUS IP DNS_RCODE RESPONSE_TIME BODY CONNECTED \
+        CERTIFICATE_EXPIRATION DOMAIN_EXPIRATION";
+    let call = ["len", "has"].into_iter().find_map(|name| Some((name, argument(side, name)?)));
+    let (function, inner) = call.unwrap_or(("", side));
+    let (name, path) = inner.strip_prefix('[')?.split_once(']')?;
+    let name = name.to_ascii_uppercase();
+    let is_path = name == "BODY" && path.starts_with(['.', '[']);
+    let is_known = PLACEHOLDERS.split(' ').any(|known| known == name);
+    (is_path || is_known && path.is_empty()).then_some((function, name, path))
+}
+
+impl<'t> Condition<'t> {
+    fn parse(text: &'t str) -> Result<Self, Loss> {
+        if [" && [", " || ["].iter().any(|joint| text.contains(joint)) {
+            return Err("Gatus has neither && nor || (write two conditions, or use any())");
+        }
+        let (sign, operator, swapped) = (OPERATORS.into_iter())
+            .find(|(sign, ..)| text.contains(sign))
+            .ok_or("it has no operator between spaces")?;
+        let mut sides = text.split(sign).map(str::trim);
+        let left = sides.next().unwrap_or_default();
+        let right = sides.next().unwrap_or_default();
+        let ((function, placeholder, path), operator, value) = match (subject(left), subject(right))
+        {
+            (Some(found), None) => (found, operator, right),
+            (None, Some(found)) => (found, swapped, left),
+            (Some(_), Some(_)) => return Err("it compares two values of the response"),
+            (None, None) => return Err("it has no placeholder that Gatus knows"),
+        };
+        let last_key = path.rsplit('.').next().unwrap_or_default();
+        if VARIABLE.captures_iter(value).any(|found| is_credential_name(&found[1]))
+            || is_credential_name(last_key) && value.len() >= CREDENTIAL_BYTES_MIN
+        {
+            return Err("it may contain a credential");
+        }
+        Ok(Condition { function, placeholder, path, operator, value })
+    }
+
+    fn is_plain(&self) -> bool {
+        argument(self.value, "pat").or(argument(self.value, "any")).is_none()
+    }
+
+    fn alternatives(&self) -> Vec<&'t str> {
+        let any = argument(self.value, "any");
+        any.map_or(vec![self.value], |list| list.split(',').map(str::trim).collect())
+    }
+
+    /// A regular expression for the texts that equal the value, between `start` and `end`.
+    fn pattern(&self, start: &str, end: &str) -> Result<String, Loss> {
+        if VARIABLE.is_match(self.value) {
+            return Err("a variable cannot stand here (write its value)");
+        }
+        if let Some(glob) = argument(self.value, "pat") {
+            return Ok(format!("(?s){start}{}{end}", glob_pattern(glob)?));
+        }
+        let all: Vec<String> = self.alternatives().into_iter().map(escape).collect();
+        Ok(match all.as_slice() {
+            [one] => format!("{start}{one}{end}"),
+            _ => format!("{start}({}){end}", all.join("|")),
+        })
+    }
+
+    /// The value as a number. As in Gatus, it loses its fraction.
+    fn number(&self) -> Result<i64, Loss> {
+        let number = self.value.parse::<f64>().ok().filter(|number| number.abs() < 1e15);
+        number.map(|number| number as i64).ok_or("its limit is not a number")
+    }
+
+    /// The value as a time: a duration, or a number of milliseconds.
+    fn milliseconds(&self) -> Result<u64, Loss> {
+        let duration = parse_duration(self.value).map(|us| us / 1_000);
+        duration.or_else(|_| Ok(self.number()?.max(0).unsigned_abs()))
+    }
+
+    /// The candidates for which the condition holds.
+    fn select<T: AsRef<str> + Clone>(&self, candidates: &[T]) -> Result<Vec<T>, Loss> {
+        let filter = |holds: &dyn Fn(&str) -> bool| {
+            candidates.iter().filter(|text| holds(text.as_ref())).cloned().collect()
+        };
+        let compare: fn(&i64, &i64) -> bool = match self.operator {
+            Equal | NotEqual => {
+                let regex =
+                    Regex::new(&self.pattern("^", "$")?).or(Err("its pattern is invalid"))?;
+                return Ok(filter(&|text| regex.is_match(text) == (self.operator == Equal)));
+            }
+            AtMost => i64::le,
+            AtLeast => i64::ge,
+            Above => i64::gt,
+            Below => i64::lt,
+        };
+        let limit = self.number()?;
+        Ok(filter(&|text| compare(&text.parse().unwrap_or(0), &limit)))
+    }
+
+    /// The one boolean for which the condition holds.
+    fn boolean(&self) -> Result<bool, Loss> {
+        match self.select(&["true", "false"])?.as_slice() {
+            [one] => Ok(*one == "true"),
+            _ => Err("it compares neither with true nor with false"),
+        }
+    }
+
+    /// Whether a condition on a length only excludes zero.
+    fn is_not_zero(&self) -> bool {
+        matches!((self.operator, self.value), (Above | NotEqual, "0") | (AtLeast, "1"))
+    }
+
+    /// The assertion on the text of an HTTP body.
+    fn on_text(&self) -> Result<Value, Loss> {
+        let pick = |equal, other| if self.operator == Equal { equal } else { other };
+        let part = argument(self.value, "pat")
+            .and_then(|glob| glob.strip_prefix('*')?.strip_suffix('*'))
+            .filter(|part| !part.is_empty() && !part.contains(['*', '?', '[', '\\']));
+        Ok(match (self.function, self.operator, part) {
+            ("has", ..) if self.boolean()? => json!({"matches": r"\S"}),
+            ("has", ..) => json!({"notMatches": r"\S"}),
+            ("len", ..) if self.is_not_zero() => json!({"notMatches": r"^(\[\s*\])?$"}),
+            ("len", ..) => return Err("it can count bytes or items (use expect.size, or count)"),
+            (_, AtMost | AtLeast | Above | Below, _) => self.on_json()?,
+            (.., Some(part)) => json!({pick("contains", "notContains"): part}),
+            (_, Equal, None) if self.is_plain() => json!({"equals": self.value}),
+            (_, Equal | NotEqual, None) => {
+                json!({pick("matches", "notMatches"): self.pattern(r"^\s*", r"\s*$")?})
+            }
+        })
+    }
+
+    /// The assertion on a value in a JSON body. For Gatus, `null` is a missing value, and `1`
+    /// equals `"1"`. A filter on the root, `$[?...]`, also works if the value is missing.
+    fn on_json(&self) -> Result<Value, Loss> {
+        let path = json_path(self.path)?;
+        let with = |key: &str, value: Value| json!({"jsonPath": path, key: value});
+        let filter = |test: String| format!("$[?{test}]");
+        let require = |test| json!({"jsonPath": filter(test), "exists": true});
+        let forbid = |test| json!({"jsonPath": filter(test), "exists": false});
+        let is_set = format!("{path} && {path} != null");
+        let as_json = |text: &str| {
+            text.parse::<Value>().ok().filter(|value| !value.is_string() && !value.is_null())
+        };
+        Ok(match (self.function, self.operator) {
+            ("has", _) if self.boolean()? => with("notEquals", Value::Null),
+            ("has", _) => forbid(is_set),
+            ("len", _) if self.is_not_zero() => require(format!("{is_set} && length({path}) != 0")),
+            ("len", operator) => {
+                let sign = OPERATORS.iter().find(|row| row.1 == operator).map_or("", |row| row.0);
+                require(format!("length({path}){sign}{}", self.number()?))
+            }
+            (_, Equal) if self.is_plain() && as_json(self.value).is_none() => {
+                with("equals", self.value.into())
+            }
+            (_, Equal) => {
+                let has_number = self.alternatives().iter().any(|text| text.parse::<i64>().is_ok());
+                with(
+                    "matches",
+                    self.pattern("^", if has_number { r"(\.0)?$" } else { "$" })?.into(),
+                )
+            }
+            (_, NotEqual) if argument(self.value, "pat").is_some() => return Err(NO_EQUIVALENT),
+            (_, NotEqual) => {
+                let spellings = |text: &str| {
+                    let typed = as_json(text).filter(|v| v.is_boolean() || v.is_number());
+                    typed.into_iter().chain([Value::from(text)])
+                };
+                if self.value.starts_with(['[', '{']) {
+                    return Ok(with("notEquals", as_json(self.value).ok_or(NO_EQUIVALENT)?));
+                }
+                let all = self.alternatives().into_iter().flat_map(spellings);
+                forbid(all.map(|one| format!("{path} == {one}")).collect::<Vec<_>>().join(" || "))
+            }
+            // Gatus drops the fraction of the response's number too, so 5.9 is not above 5.
+            (_, Above | AtLeast) => match self.number()? + i64::from(self.operator == Above) {
+                lowest @ 1.. => with("atLeast", lowest.into()),
+                lowest => with("above", (lowest - 1).into()),
+            },
+            (_, Below | AtMost) => match self.number()? - i64::from(self.operator == Below) {
+                highest @ 0.. => with("below", (highest + 1).into()),
+                highest => with("atMost", highest.into()),
+            },
+        })
+    }
+}
+
+/// Converts the argument of `pat()`, which has the syntax of file names in a shell.
+fn glob_pattern(glob: &str) -> Result<String, Loss> {
+    const INVALID: &str = "its pattern is invalid";
+    let (mut pattern, mut chars) = (String::new(), glob.chars());
+    let mut is_in_class = false;
+    while let Some(c) = chars.next() {
+        match (c, is_in_class) {
+            ('*', false) => pattern.push_str(".*"),
+            ('?', false) => pattern.push('.'),
+            ('[', false) | (']', true) => {
+                is_in_class = !is_in_class;
+                pattern.push(c);
+            }
+            ('^' | '-', true) => pattern.push(c),
+            ('\\', _) => pattern += &escape(&chars.next().ok_or(INVALID)?.to_string()),
+            _ => pattern += &escape(&c.to_string()),
+        }
+    }
+    crate::regex(&pattern).or(Err(INVALID))
+}
+
+/// Converts a path such as `.data[0].first-name` to a JSONPath.
+fn json_path(path: &str) -> Result<String, Loss> {
+    static STEP: LazyLock<Regex> = LazyLock::new(|| {
+        Regex::new(r"^(?:([A-Za-z_][0-9A-Za-z_]*)|([^\[\]]*))((?:\[[0-9]+\])*)$")
+            .expect("a valid pattern")
+    });
+    let mut converted = "$".to_owned();
+    if VARIABLE.is_match(path) {
+        return Err("a variable cannot stand here (write its value)");
+    }
+    for step in path.split('.') {
+        let step = STEP.captures(step).ok_or("Gatus knows only keys and indexes in a path")?;
+        if let Some(word) = step.get(1) {
+            converted += &format!(".{}", word.as_str());
+        } else if !step[2].is_empty() {
+            converted += &format!("[{}]", Value::from(&step[2]));
+        }
+        converted += &step[3];
+    }
+    Ok(converted)
+}
+
+/// What all conditions of an endpoint require.
+#[derive(Default)]
+pub(super) struct Expected {
+    /// The good HTTP statuses, DNS response codes or gRPC states.
+    pub(super) codes: Vec<String>,
+    pub(super) body: Vec<Value>,
+    /// Patterns for the reply of a socket, or for DNS records.
+    pub(super) matches: Vec<String>,
+    pub(super) not_matches: Vec<String>,
+    pub(super) duration_max_ms: Option<u64>,
+    pub(super) certificate_days: Option<u64>,
+    pub(super) domain_days: Option<u64>,
+    pub(super) is_inverted: bool,
+}
+
+/// What the conditions of an endpoint can see.
+pub(super) struct Exchange<'e> {
+    pub(super) kind: Kind,
+    pub(super) url: &'e str,
+    pub(super) has_body: bool,
+    pub(super) record_type: &'e str,
+}
+
+impl Expected {
+    /// Without a condition, Gatus accepts any code.
+    pub(super) fn new(kind: Kind) -> Expected {
+        let words = |all: &str| all.split(' ').map(str::to_owned).collect();
+        let codes = match kind {
+            Kind::Http => (100..600).map(|status: u16| status.to_string()).collect(),
+            Kind::Dns => words("NOERROR FORMERR SERVFAIL NXDOMAIN NOTIMP REFUSED"),
+            Kind::Grpc => words("UNKNOWN SERVING NOT_SERVING SERVICE_UNKNOWN"),
+            Kind::Tcp | Kind::Udp | Kind::Icmp | Kind::WebSocket => Vec::new(),
+            Kind::Tls | Kind::StartTls | Kind::Ssh => Vec::new(),
+        };
+        Expected { codes, ..Expected::default() }
+    }
+
+    pub(super) fn add(&mut self, text: &str, of: &Exchange<'_>) -> Result<Difference, Loss> {
+        let condition = Condition::parse(text)?;
+        let Condition { function, path, operator, .. } = condition;
+        let days = || Ok::<_, Loss>(Some(condition.milliseconds()?.div_ceil(DAY_MS).max(1)));
+        match (function, condition.placeholder.as_str(), operator, of.kind) {
+            (_, "BODY", _, Kind::Http) => {
+                self.body.push(if path.is_empty() {
+                    condition.on_text()
+                } else {
+                    condition.on_json()
+                }?);
+                if function == "len" && !condition.is_not_zero() {
+                    return Ok(Some(
+                        "len() counts the characters of a text and the keys of an \
+                        object, where Gatus counts their bytes",
+                    ));
+                }
+            }
+            ("", "STATUS", _, Kind::Http) | ("", "DNS_RCODE", _, Kind::Dns) => {
+                self.narrow(&condition)?;
+            }
+            ("", "BODY", _, Kind::Grpc) if path == ".status" => self.narrow(&condition)?,
+            ("", "BODY", Equal | NotEqual, _) if path.is_empty() => {
+                return self.add_reply(&condition, of);
+            }
+            // The status of all other kinds is 0.
+            ("", "STATUS", ..) if condition.select(&["0"])?.is_empty() => return Err(NEVER_HOLDS),
+            ("", "STATUS", ..) => {}
+            ("", "CONNECTED", ..) => self.is_inverted |= !condition.boolean()?,
+            ("", "RESPONSE_TIME", Below | AtMost, _) => {
+                let limit = Some(condition.milliseconds()?).filter(|limit| *limit > 0);
+                let limit = limit.ok_or(NEVER_HOLDS)?;
+                self.duration_max_ms = Some(self.duration_max_ms.unwrap_or(limit).min(limit));
+                return Ok(Some("maxDuration includes a new connection and the whole body"));
+            }
+            (
+                "",
+                "CERTIFICATE_EXPIRATION",
+                Above | AtLeast,
+                Kind::Http | Kind::Tls | Kind::StartTls,
+            ) => {
+                self.certificate_days = self.certificate_days.max(days()?);
+                if of.url.starts_with("http://") {
+                    return Err("a run without a redirect to https:// is good (write https://)");
+                }
+            }
+            ("", "DOMAIN_EXPIRATION", Above | AtLeast, _) => {
+                self.domain_days = self.domain_days.max(days()?);
+                return Ok(Some(
+                    "the domain has a probe of its own, which warns before the expiry",
+                ));
+            }
+            _ => return Err(NO_EQUIVALENT),
+        }
+        Ok(None)
+    }
+
+    fn narrow(&mut self, condition: &Condition<'_>) -> Result<(), Loss> {
+        let left = condition.select(&self.codes)?;
+        if left.is_empty() {
+            return Err(NEVER_HOLDS);
+        }
+        self.codes = left;
+        Ok(())
+    }
+
+    /// Adds a condition on the `[BODY]` of a protocol other than HTTP.
+    fn add_reply(
+        &mut self,
+        condition: &Condition<'_>,
+        of: &Exchange<'_>,
+    ) -> Result<Difference, Loss> {
+        let is_first = condition.operator == Equal && self.matches.is_empty();
+        let (start, end, difference) = match (of.kind, of.record_type) {
+            (Kind::Dns, "A" | "AAAA" | "CNAME" | "NS" | "PTR" | "MX") => {
+                let start = if of.record_type == "MX" { "^[0-9]+ " } else { "^" };
+                (start, "$", Some("the probe searches all DNS records, and Gatus only the last"))
+            }
+            (Kind::Tcp | Kind::Tls, _) if is_first && of.has_body => (r"^\s*", r"\s*$", None),
+            (Kind::Udp | Kind::WebSocket, _) if is_first => {
+                let difference =
+                    "the probe waits for a reply that matches, and Gatus reads only one";
+                (r"^\s*", r"\s*$", Some(difference))
+            }
+            _ => return Err(NO_EQUIVALENT),
+        };
+        let all =
+            if condition.operator == Equal { &mut self.matches } else { &mut self.not_matches };
+        all.push(condition.pattern(start, end)?);
+        Ok(difference)
+    }
+}
