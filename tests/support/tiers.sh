@@ -18,7 +18,7 @@ full_cheap=(style repository custom-resources examples)
 system_waiting=(real-weather quiet-hour soak)
 system_alone=(deny more-seeds new-seeds fuzz upgrade bad-days game-day-kills differences vm
     drills explore tutorial packages crates cross kubernetes live-burn-alerts journeys second-look
-    dashboard playwright failover own-traffic gateways places imported-slos years)
+    dashboard playwright failover own-traffic gateways places imported-slos gatus years)
 declare -A steps_of=(
     [basic]="style build repository ${basic_real_time[*]} ${basic_pure[*]}"
     [full]="install full-build ${full_cheap[*]} ${full_real_time[*]} ${full_browser[*]}
@@ -177,6 +177,14 @@ step_burn_alerts() {
     with "prometheus python3" tests/burn_alerts/ratios.py
 }
 step_imported_slos() { with "prometheus python3" tests/burn_alerts/imports.py; }
+step_gatus() {
+    if command -v gatus >/dev/null; then
+        with "python3 ip openssl" tests/gatus/run
+    else
+        # Neither Debian nor conda-forge has Gatus, so this is not a failure in CI either.
+        CI='' tests/support/skip tests/gatus/run "gatus is not installed"
+    fi
+}
 step_dashboard() { with "prometheus python3 openssl" tests/dashboard/run; }
 step_live_burn_alerts() {
     with "prometheus python3" tests/burn_alerts/run --seeds 200

@@ -132,8 +132,8 @@ entries! {
     chaostoolkit: "experiments of Chaos Toolkit, and command lines: \
         common/resources/src/import/chaostoolkit, proto/src/commands.rs", entries::chaostoolkit,
         entries::chaostoolkit_seeds, per_mille = 300, budget = Budget::PATTERNS;
-    imports: "files of Sloth, Pyrra and Prometheus: common/resources/src/import", entries::imports,
-        entries::import_seeds, per_mille = 100, budget = Budget::PATTERNS;
+    imports: "files of Gatus, Sloth, Pyrra and Prometheus: common/resources/src/import",
+        entries::imports, entries::import_seeds, per_mille = 100, budget = Budget::PATTERNS;
     values: "durations, sizes, JSONPath, pins, resolvers, record types...: proto/src/units.rs, \
         common/resources/src/probe", entries::values, entries::value_seeds,
         budget = Budget::PATTERNS;

@@ -1,8 +1,8 @@
-//! The fuzz entry for the files of Sloth, Pyrra and Prometheus.
+//! The fuzz entry for the files of Gatus, Sloth, Pyrra and Prometheus.
 
 use probity_resources::SourceFile;
 use probity_resources::import::prometheus::{self, Modules, Spec, Wanted};
-use probity_resources::import::{pyrra, sloth};
+use probity_resources::import::{gatus, pyrra, sloth};
 
 use super::{text, texts};
 
@@ -33,6 +33,12 @@ pub(crate) fn imports(bytes: &[u8]) {
         let files: Vec<_> = imported.documents.iter().map(|d| file(d.to_string())).collect();
         assert_eq!(probity_resources::parse(&files, "default").problems, []);
     }
+    if let Ok(imported) = gatus::import(&files) {
+        let files: Vec<_> = imported.documents.iter().map(|d| file(d.to_string())).collect();
+        // The parameters have no values yet.
+        let parsed = probity_resources::parse_names(&files, "default", &Default::default());
+        assert_eq!(parsed.problems, []);
+    }
 }
 
 pub(crate) fn import_seeds() -> Vec<Vec<u8>> {
@@ -40,6 +46,7 @@ pub(crate) fn import_seeds() -> Vec<Vec<u8>> {
     texts(&[
         include_str!("../../samples/sloth.yaml"),
         include_str!("../../samples/pyrra.yaml"),
+        include_str!("../../samples/gatus.yaml"),
         jobs,
         &format!("{jobs}      - {{action: labelmap, regex: '(t.+)', replacement: a_$1}}\n"),
         &jobs.replace("file_sd", "kubernetes_sd").replace("files:", "role: service #"),

@@ -1,0 +1,1 @@
+../../../common/resources/tests/imports/gatus.yaml
