@@ -16,10 +16,13 @@ pub(super) fn of(root: &Command, words: &[String]) -> Vec<Words> {
         return vec![line("probe", &words)];
     }
     let first = correct(root, first);
-    if first == "backup" {
-        // Its only action needs no verb.
-        let is_create = rest.first().is_some_and(|verb| verbs(verb).contains(&"create"));
-        return if is_create { vec![line("backup", &rest[1..])] } else { Vec::new() };
+    match (first.as_str(), rest.first().map(String::as_str)) {
+        ("backup" | "snapshot", _) => return Vec::from_iter(of_backup(rest)),
+        ("auth", Some("login")) => return of_synonym(root, "login", &rest[1..]),
+        // Any other reading could start or end the wrong thing, so `help_for` takes over.
+        ("chaos", None) => return Vec::new(),
+        ("chaos", Some(verb)) => return of_pair(root, verb, "chaos", &rest[1..]),
+        _ => {}
     }
     let mut all = Vec::new();
     if let Some((second, rest)) = rest.split_first() {
@@ -27,7 +30,7 @@ pub(super) fn of(root: &Command, words: &[String]) -> Vec<Words> {
         all.extend(of_pair(root, &first, &second, rest));
         all.extend(of_pair(root, &second, &first, rest));
     }
-    all.extend(commands_like(&first).into_iter().map(|command| line(command, rest)));
+    all.extend(of_synonym(root, &first, rest));
     // `create service x` must not become a command about a probe named `service`.
     if rest.first().is_none_or(|word| Kind::parse(word).is_err()) {
         all.extend(verbs(&first).into_iter().flat_map(|verb| of_verb(verb, rest)));
@@ -40,6 +43,44 @@ pub(super) fn of(root: &Command, words: &[String]) -> Vec<Words> {
     let groups = root.get_subcommands().filter(|group| has_subcommand(group, &first));
     all.extend(groups.map(|group| line(&format!("{} {first}", group.get_name()), rest)));
     all
+}
+
+/// The help that lists the choices, for words that stand for several commands.
+pub(super) fn help_for(words: &[String]) -> Option<&'static str> {
+    let [first, rest @ ..] = words else { return None };
+    if first != "chaos" {
+        return None;
+    }
+    Some(match rest.first() {
+        Some(verb) if verb == "inject" => "fault --help",
+        Some(verb) if verb == "halt" || verbs(verb).contains(&"abort") => "halt --help",
+        Some(_) | None => "gameday --help",
+    })
+}
+
+/// `backup` needs no verb, and would take one for the name of its file.
+fn of_backup(rest: &[String]) -> Option<Words> {
+    match rest.split_first() {
+        Some((verb, rest)) if verb == "restore" => Some(line("restore", rest)),
+        Some((verb, rest)) if verb == "save" || verbs(verb).contains(&"create") => {
+            Some(line("backup", rest))
+        }
+        Some((verb, _)) if is_verb(verb) => None,
+        Some(_) | None => Some(line("backup", rest)),
+    }
+}
+
+/// The commands that a word stands for. The next word can be a subcommand of another tool, as in
+/// `server stop`. It must not become the name of something new.
+fn of_synonym(root: &Command, word: &str, rest: &[String]) -> Vec<Words> {
+    let is_keyword = |word: &str| is_verb(word) || root.find_subcommand(word).is_some();
+    let complete = |command: &str| match (command, rest.split_first()) {
+        ("up" | "up --demo", Some((next, rest))) if next == "start" => Some(line(command, rest)),
+        ("up" | "up --demo", Some((next, _))) if !is_address(next) => None,
+        ("context add", Some((next, _))) if is_keyword(next) => None,
+        _ => Some(line(command, rest)),
+    };
+    commands_like(word).into_iter().filter_map(complete).collect()
 }
 
 fn line(command: &str, rest: &[String]) -> Words {

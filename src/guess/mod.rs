@@ -69,8 +69,10 @@ pub(crate) fn suggest(args: &[String]) -> Option<String> {
     let lines = all.iter().map(|one| [one.as_slice(), flags.as_slice()].concat());
     let mut repaired = lines.filter_map(|line| repair(line, REPAIRS_MAX));
     let found = repaired.find(|found| found != args && !is_misread(found));
-    let found = found.or_else(|| without_unknown_flags(&all, &words, &flags))?;
-    Some(spell(&found))
+    match found.or_else(|| without_unknown_flags(&all, &words, &flags)) {
+        Some(found) => Some(spell(&found)),
+        None => candidates::help_for(&words).map(str::to_owned),
+    }
 }
 
 /// Writes arguments for a shell. A placeholder replaces each secret, because CI logs keep errors.
@@ -101,7 +103,8 @@ pub(crate) fn is_doubtful(command: &Command, args: &[String]) -> bool {
 fn is_misread(words: &[String]) -> bool {
     let [command, value, ..] = words else { return false };
     match command.as_str() {
-        "probe" | "drill" | "zones" | "silence" | "backup" => is_verb(value),
+        "probe" | "drill" | "zones" | "silence" => is_verb(value),
+        "backup" => is_verb(value) || value == "restore",
         "add" => vocabulary::is_noun(value),
         _ => false,
     }

@@ -43,6 +43,16 @@ const GUESSES: &[(&str, &str)] = &[
     ("create token anna", "token create anna"),
     ("config use-context prod", "context use prod"),
     ("backup create a.tar", "backup a.tar"),
+    ("backup restore a.tar", "restore a.tar"),
+    ("snapshot save a.tar", "backup a.tar"),
+    ("auth login --server a.test:1", "context add --server a.test:1 NAME"),
+    ("auth status", "context list"),
+    ("login prod", "context add prod"),
+    ("server start", "up"),
+    ("chaos", "gameday --help"),
+    ("chaos run outage", "gameday run outage"),
+    ("chaos inject latency --target shop", "fault --help"),
+    ("chaos stop --all", "halt --help"),
     ("budget web", "slo budget web"),
     ("slo budget slo web", "slo budget web"),
     ("serve --notify https://chat.test/secret", "up --notify URL"),
@@ -66,5 +76,17 @@ fn nothing_is_suggested_without_an_equivalent() {
         ["frobnicate", "rm shop --dry-run", "delete probe shop --dry-run", "get probes --sort-by x"]
     {
         assert_eq!(suggest(&words(typed)), None, "{typed}");
+    }
+}
+
+#[test]
+fn subcommand_of_another_tool_never_becomes_a_name() {
+    for typed in
+        ["auth logout", "auth token", "login status", "server stop", "setup probe", "snapshot list"]
+    {
+        let suggested = suggest(&words(typed)).unwrap_or_default();
+
+        let creates = ["context add", "up", "backup"].iter().any(|c| suggested.starts_with(c));
+        assert!(!creates, "{typed}: {suggested}");
     }
 }

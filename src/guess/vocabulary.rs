@@ -36,10 +36,9 @@ const COMMANDS: Synonyms = &[
     ("deploy sync reload replace", &["apply"]),
     ("report sla availability", &["uptime"]),
     ("export dump", &["get --export"]),
-    ("snapshot", &["backup"]),
     ("undo rollback changes", &["audit"]),
     ("unack unacknowledge", &["ack --undo"]),
-    ("login auth", &["context add"]),
+    ("login", &["context add"]),
     ("whoami current-context", &["context list"]),
     ("api-resources kinds", &["get --help"]),
     ("curl", &["probe"]),
@@ -56,7 +55,7 @@ const NOUNS: Synonyms = &[
     ("downtime window", &["maintenance"]),
     ("chaos experiment", &["gameday"]),
     ("user key apikey", &["token"]),
-    ("config", &["context"]),
+    ("config auth", &["context"]),
     ("log", &["event"]),
 ];
 
@@ -97,7 +96,8 @@ pub(super) fn flags_like(flag: &str) -> Vec<&'static str> {
 /// Probity's word for a noun in the singular or the plural.
 pub(super) fn noun_like(word: &str) -> Option<&'static str> {
     let kind = Kind::parse(word).ok().map(Kind::singular);
-    kind.or_else(|| translate(NOUNS, word.trim_end_matches('s')).pop())
+    let spellings = [word, word.trim_end_matches('s')];
+    kind.or_else(|| spellings.into_iter().find_map(|word| translate(NOUNS, word).pop()))
 }
 
 pub(crate) fn is_verb(word: &str) -> bool {
