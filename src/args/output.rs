@@ -1,4 +1,4 @@
-//! The values of `--output`. All commands know four formats, and reports come in three more.
+//! The values of `--output`. All commands know four formats, and a few commands know more.
 
 use clap::ValueEnum;
 
@@ -18,6 +18,8 @@ pub(crate) enum Output {
     Markdown,
     /// CSV; only for `slo report` and `uptime`
     Csv,
+    /// One KIND/NAME per line; only for `get`
+    Name,
 }
 
 /// The formats that all commands know.
@@ -33,7 +35,7 @@ impl Output {
     /// The format for anything but a report.
     pub(crate) fn format(self) -> Format {
         match self {
-            Output::Table | Output::Junit | Output::Markdown | Output::Csv => Format::Table,
+            Output::Table | Output::Junit | Output::Markdown | Output::Csv | Output::Name => Format::Table,
             Output::Wide => Format::Wide,
             Output::Json => Format::Json,
             Output::Yaml => Format::Yaml,

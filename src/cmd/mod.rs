@@ -103,6 +103,10 @@ fn check_output(command: &Command, output: Output) -> Result<(), Fail> {
     {
         return Err(Fail::misuse("-o csv is for slo report and uptime"));
     }
+    let lists_once = matches!(command, Command::Get(args) if !args.watch && !args.export);
+    if output == Output::Name && !lists_once {
+        return Err(Fail::misuse("-o name is for get, without --watch and --export"));
+    }
     if output == Output::Junit && matches!(command, Command::Probe(p) if !p.files.file.is_empty()) {
         return Ok(());
     }
@@ -134,6 +138,7 @@ async fn run_on_cluster(
         Command::Apply(args) => change::apply(api, args, output).await,
         Command::Diff(args) => change::diff(api, args, output).await,
         Command::Validate(args) => apply::validate(&settings.namespace, args, format),
+        Command::Get(args) if output == Output::Name => get::names(api, args).await,
         Command::Get(args) => get::get(api, args, format).await,
         Command::Describe(args) => describe::describe(api, args, format).await,
         Command::Zones(args) => zones::show(api, args, format).await,

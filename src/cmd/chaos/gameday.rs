@@ -238,7 +238,7 @@ fn print_report(
     match output {
         Output::Junit => print_text(&junit::report(&parse(day)?)),
         Output::Markdown => print_text(&markdown::report(&parse(day)?, trend)),
-        Output::Table | Output::Wide | Output::Json | Output::Yaml | Output::Csv => {
+        Output::Table | Output::Wide | Output::Json | Output::Yaml | Output::Csv | Output::Name => {
             print_answer(output.format(), day, |day| {
                 let mut lines = lines(day);
                 lines.extend(trend.clone().map(|trend| Line::from(trend).indented()));

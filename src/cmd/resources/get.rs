@@ -12,7 +12,7 @@ use crate::client::api::{Api, encode, has_more, items, parse};
 use crate::client::kind::Kind;
 use crate::client::lookup;
 use crate::client::names::Query;
-use crate::render::output::{Line, OUTPUT_CLOSED, json_line, print_json, print_lines, print_yaml};
+use crate::render::output::{Line, OUTPUT_CLOSED, json_line, print_err, print_json, print_lines, print_yaml};
 use crate::render::tables::{Extras, layout};
 use crate::{Fail, Outcome};
 
@@ -51,6 +51,26 @@ pub(crate) async fn get(api: &mut Api, mut args: GetArgs, format: Format) -> Out
         return follow(api, kind, &path, &value, format).await;
     }
     super::watch::watch(api, &path, format, |value| view.lines(value)).await
+}
+
+/// Prints the objects as `KIND/NAME`, which other commands take as an argument.
+pub(crate) async fn names(api: &mut Api, args: GetArgs) -> Outcome {
+    let (kind, value) = match args.parse_kind()? {
+        Some(kind) if args.name.is_none() => {
+            (kind, api.read(&path(api, kind, &args, Format::Table)?).await?)
+        }
+        Some(_) | None => {
+            let query = Query::of(&args.kind, args.name.as_deref(), &Vec::from_iter(Kind::all()))?;
+            let name = lookup::find(api, &query).await?;
+            (name.kind, lookup::read(api, &name).await?)
+        }
+    };
+    let names = items(&value).iter().filter_map(|one| one["metadata"]["name"].as_str());
+    print_lines(&Vec::from_iter(names.map(|name| format!("{}/{name}", kind.singular()))));
+    if has_more(&value) {
+        print_err!("warning: there are more {}: filter with -n or --selector", kind.plural());
+    }
+    Ok(ExitCode::SUCCESS)
 }
 
 async fn export(api: &mut Api, kind: Kind, args: &GetArgs, format: Format) -> Outcome {

@@ -55,7 +55,7 @@ impl Interrupts {
 /// Prints lines for the person who waits. They stay out of a document.
 pub(super) fn print_progress(output: Output, lines: Vec<Line>) {
     match output {
-        Output::Table | Output::Wide | Output::Csv => print_lines(&lines),
+        Output::Table | Output::Wide | Output::Csv | Output::Name => print_lines(&lines),
         Output::Yaml | Output::Junit | Output::Markdown => lines.into_iter().for_each(print_error),
         Output::Json => {}
     }

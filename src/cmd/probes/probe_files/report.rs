@@ -61,7 +61,7 @@ impl Report {
             Output::Junit => self.print_junit(self.checks.iter().map(CheckResult::case).collect()),
             Output::Json => print_json(&self.json()),
             Output::Yaml => print_text(&yaml_text(&self.json())),
-            Output::Table | Output::Wide | Output::Markdown | Output::Csv => {}
+            Output::Table | Output::Wide | Output::Markdown | Output::Csv | Output::Name => {}
         }
         let present = RESULTS.into_iter().filter(|result| self.count(*result) > 0);
         let counts: Vec<_> = present.map(|r| format!("{} {}", self.count(r), word(r))).collect();
