@@ -85,6 +85,16 @@ metadata: {name: demo-pages}
 spec: {receivers: [demo-pager]}
 ---
 apiVersion: probity/v1
+kind: StatusPage
+metadata: {name: demo}
+spec:
+  title: Example Shop
+  showUptime: true
+  services:
+    - {name: Shop, probes: [shop-http]}
+    - {name: Stock, probes: [shop-tcp]}
+---
+apiVersion: probity/v1
 kind: Scenario
 metadata: {name: shop-outage}
 spec:

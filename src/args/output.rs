@@ -35,7 +35,9 @@ impl Output {
     /// The format for anything but a report.
     pub(crate) fn format(self) -> Format {
         match self {
-            Output::Table | Output::Junit | Output::Markdown | Output::Csv | Output::Name => Format::Table,
+            Output::Table | Output::Junit | Output::Markdown | Output::Csv | Output::Name => {
+                Format::Table
+            }
             Output::Wide => Format::Wide,
             Output::Json => Format::Json,
             Output::Yaml => Format::Yaml,

@@ -201,11 +201,15 @@ fn print_head(config: &UpConfig) {
         Some(_) => format!("login required, on {} and {}", coordinator.http, coordinator.grpc),
         None => "loopback, no login: each user of this host is an admin".to_owned(),
     };
-    print_lines(&[
+    let mut lines = vec![
         format!("Probity {}, {access}", env!("CARGO_PKG_VERSION")),
         format!("  web   {}     data  {}", coordinator.links.external_url, data_dir.display()),
-        String::new(),
-    ]);
+    ];
+    lines.extend(
+        coordinator.status_page.iter().map(|page| format!("  status page  {}", page.url())),
+    );
+    lines.push(String::new());
+    print_lines(&lines);
 }
 
 fn restore(backup: &Path, config: &UpConfig) -> Outcome {

@@ -41,7 +41,7 @@ def test_pointer(test, cluster):
     browser.view(1440, "light")
     browser.open(page)
     test.expect("the game day is a band", browser.run("return !!document.querySelector('#chart .band.gameday')"))
-    test.expect("the newest latency is shown", browser.text(".outs b").endswith("s"))
+    test.expect("the newest latency is shown", browser.text(".figures > :nth-child(2) b").endswith("s"))
     act(browser, "pointer", [move_to(browser, 0.25)])
     test.expect("the pointer shows its time", ":" in browser.text("#pointer"))
     length = shown_seconds(browser)
@@ -65,13 +65,14 @@ def test_pointer(test, cluster):
 def test_updates(test, cluster):
     """Updates without the history leave the chart as it is, and a later one brings new runs."""
     browser = test.browser
-    browser.open(cluster.url("/probes/default/shop-http"))
-    first = browser.text("#zones")
+    browser.open(cluster.url("/probes/default/shop-http?range=24h"))
+    end_of_chart = "return document.querySelector('#chart .axis').dataset.to"
+    first = browser.run(end_of_chart)
     for _ in range(2):
         browser.run("return new Promise(done => addEventListener('updated', () => done(true)))")
-        test.expect("the chart stays", "Latency" in browser.text("#history"))
+        test.expect("the chart stays", "Latency" in browser.text("#chart"))
         test.expect("the uptime stays", "%" in browser.text("#uptime"))
-    wait_for("new runs in the history", lambda: browser.text("#zones") != first)
+    wait_for("new runs in the history", lambda: browser.run(end_of_chart) != first)
 
 
 def test_report_link(test, cluster, name):

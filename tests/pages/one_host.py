@@ -72,13 +72,16 @@ class OneHost:
         for _ in range(3):
             self.start()
             try:
-                wait_for("the resources", lambda: self.process.poll() or self.json("get", "probes").get("items"))
+                wait_for("the resources", lambda: self.process.poll() or self.is_ready())
             except SystemExit:
                 self.__exit__()
                 break
             if self.process.poll() is None:
                 return self
         raise SystemExit((self.directory / "log").read_text())
+
+    def is_ready(self):
+        return self.json("get", "probes").get("items") or "Ready in" in (self.directory / "log").read_text()
 
     def __exit__(self, *_):
         self.process.kill()
@@ -107,7 +110,7 @@ class OneHost:
 
     def fetch(self, path, body=None, headers=None):
         """Returns the status and the text of an answer. A body is about the namespace `default`."""
-        data = body and json.dumps({"namespace": "default", **body}).encode()
+        data = body and json.dumps(body if "access" in body else {"namespace": "default", **body}).encode()
         headers = {"Authorization": f"Bearer {self.token}", "Content-Type": "application/json", **(headers or {})}
         request = urllib.request.Request(path if "://" in path else self.url + path, data, headers)
         try:
@@ -115,3 +118,23 @@ class OneHost:
                 return answer.status, answer.read().decode()
         except urllib.error.HTTPError as refusal:
             return refusal.code, refusal.read().decode()
+
+
+class Up(OneHost):
+    """`probity up` without a login, in an empty directory."""
+
+    def __init__(self, directory, *arguments):
+        self.directory, self.arguments, self.token = pathlib.Path(directory), arguments, ""
+
+    def start(self):
+        web, grpc = free_port(), free_port()
+        self.url, self.grpc = f"http://127.0.0.1:{web}", f"127.0.0.1:{grpc}"
+        with open(self.directory / "log", "ab") as log:
+            command = [PROBITY, "up", f"--http-port={web}", f"--grpc-port={grpc}", *self.arguments]
+            self.process = subprocess.Popen(command, cwd=self.directory, stdout=log, stderr=log)
+
+    def command(self, *arguments, check=True):
+        return subprocess.run([PROBITY, "--server", self.grpc, *arguments], check=check, capture_output=True, text=True)
+
+    def file_of(self, site):
+        return next(path for path in (self.directory / "monitoring").iterdir() if site in path.read_text())

@@ -59,3 +59,10 @@ class Phone(Test):
             self.check(f"work-{name}-{width}", 40)
         for problem in self.browser.unnamed():
             self.fail(f"{name}: {problem}")
+
+
+def set_fields(phone, **settings):
+    for key, value in settings.items():
+        phone.browser.run(f"const field = document.querySelector('[data-setting={key}]'); field.focus(); field.select()")
+        for letter in value:
+            phone.browser.press(letter)

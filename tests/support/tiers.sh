@@ -11,7 +11,7 @@ full_busy=(weather oracle parsers)
 basic_real_time=(units main-job stored-data)
 full_real_time=(all-units stored-data prober host-faults processes)
 # Scripts in real time, with and without a browser.
-full_browser=(first-hour pages daily-work logins behind-nginx runner)
+full_browser=(first-hour pages daily-work whole-setup logins behind-nginx runner)
 full_waiting=(operator burn-alerts traces alert-sources alertmanager blackbox toxiproxy
     odd-servers receivers)
 full_cheap=(style repository custom-resources examples)
@@ -156,6 +156,7 @@ step_examples() {
 step_pages() { with chromedriver tests/pages/run; }
 step_daily_work() { with chromedriver tests/pages/daily_work; }
 step_first_hour() { with chromedriver tests/pages/first_hour; }
+step_whole_setup() { with "chromedriver curl" tests/pages/whole_setup; }
 step_logins() { with chromedriver tests/pages/secure; }
 step_behind_nginx() { with "chromedriver nginx" tests/pages/behind_nginx; }
 step_traces() {

@@ -176,7 +176,7 @@ impl<'a> Handling<'a> {
     }
 
     /// Returns one pair for each receiver. The flag is true if the receiver accepted the alert. The
-    /// markup is a sentence for the viewer, such as `PagerDuty was notified at 03:04.`
+    /// markup is a sentence for the viewer, such as `PagerDuty: delivered at 03:04.`
     pub(crate) fn receivers(&self, now: Now<'_>) -> Vec<(bool, Markup)> {
         let describe = |delivery: &&Delivery| {
             let last = delivery.delivered_at.filter(|_| delivery.delivered);
@@ -184,9 +184,9 @@ impl<'a> Handling<'a> {
                 (text(&delivery.receiver))
                 @match (delivery.first_delivered_at.or(last), self.held_by.first()) {
                     (Some(at), _) => {
-                        " was notified at " (moment(at, now))
+                        ": delivered at " (moment(at, now))
                         @if !delivery.delivered && let Some(error) = &delivery.last_error {
-                            ", but not of the latest change: " (text(error))
+                            ", but not the latest change: " (text(error))
                         }
                     }
                     _ if delivery.covered => " knows it from an earlier alert",

@@ -28,9 +28,6 @@ pub(crate) fn coverage(site: &Site, view: &Overview) -> Markup {
                     @if rows.len() < view.total { " on this page" }
                     " would page someone when down. "
                     @if !gaps.is_empty() { "Not covered: " (links(&gaps)) ". " }
-                    @if gaps.len() == rows.len() && !site.may.edit.is_empty() {
-                        a href="/alerting/receiver" { "Add a receiver" } "."
-                    }
                 }
             }
             @if let Some(warning) = &site.status.unnotified_probes {

@@ -59,9 +59,9 @@ pub(crate) fn failures(around: &Surroundings, now: Now<'_>) -> Markup {
     let listed =
         || around.events.iter().filter(|e| e.kind.is_failure() || e.kind == EventKind::Warning);
     html! {
-        section {
-            h2 { "Incidents" }
-            @if listed().next().is_none() { p.dim { "None." } } @else {
+        @if listed().next().is_some() {
+            section {
+                h2 { "Incidents" }
                 table.t {
                     thead { tr { th { "Incident" } (headers()) } }
                     tbody {

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use maud::{Markup, html};
+use probity_proto::names::Name;
 
 use crate::controls::Permissions;
 
@@ -17,17 +18,45 @@ pub struct Choices {
     pub probes: BTreeSet<String>,
 }
 
+impl Choices {
+    fn usual_namespace(&self) -> &str {
+        self.namespaces.get("default").or(self.namespaces.first()).map_or("default", String::as_str)
+    }
+
+    /// The namespace with which a form begins.
+    pub fn chosen_namespace(&self) -> &str {
+        if self.namespace.is_empty() { self.usual_namespace() } else { &self.namespace }
+    }
+
+    /// The query that keeps the asked namespace in a link to another form.
+    pub(crate) fn query(&self) -> String {
+        let is_valid = Name::check(&self.namespace).is_ok();
+        if is_valid { format!("?namespace={}", self.namespace) } else { String::new() }
+    }
+}
+
 /// The field for a namespace. It is hidden if there is no choice.
 pub(crate) fn namespace_field(choices: &Choices) -> Markup {
-    let Choices { namespace, namespaces, .. } = choices;
-    let usual = namespaces.get("default").or(namespaces.first()).map_or("default", String::as_str);
-    let value = if namespace.is_empty() { usual } else { namespace };
+    let namespaces = &choices.namespaces;
+    let usual = choices.usual_namespace();
+    let value = choices.chosen_namespace();
     html! {
         label hidden[namespaces.len() < 2 && value == usual] {
             "Namespace"
             input name="namespace" required list="namespaces" autocapitalize="off" value=(value);
         }
         datalist #namespaces { @for name in namespaces { option value=(name) {} } }
+    }
+}
+
+/// A field for one line that is not prose, and must be filled in.
+pub(crate) fn required_field(label: &str, name: &str, value: &str, help: &str) -> Markup {
+    html! {
+        label {
+            (label)
+            input name=(name) required value=(value) autocapitalize="off" spellcheck="false";
+            @if !help.is_empty() { small { (help) } }
+        }
     }
 }
 

@@ -30,6 +30,13 @@
     place.scrollIntoView({ block: "nearest" });
   };
 
+  // The values of the fields that have the attribute `data-KEY`, by the value of that attribute.
+  /** @type {(parent: Element, key: string) => Record<string, string>} */
+  const valuesOf = (parent, key) => {
+    const found = /** @type {Setting[]} */ (Array.from(parent.querySelectorAll(`[data-${key}]`)));
+    return Object.fromEntries(found.map(field => [field.dataset[key], field.value]));
+  };
+
   /** @type {(form: HTMLFormElement, only?: string[]) => Fields} */
   const fieldsOf = (form, only) => {
     /** @type {Fields} */
@@ -43,6 +50,11 @@
       }
       if (field.type === "number") fields[field.name] = field.valueAsNumber;
       if (field.type === "checkbox") fields[field.name] = field.checked;
+    });
+    // A list has an item for each row that is ticked.
+    form.querySelectorAll("fieldset").forEach(list => {
+      const rows = Array.from(list.querySelectorAll("div:has(:checked)"));
+      fields[list.dataset.list ?? ""] = rows.map(row => valuesOf(row, "key"));
     });
     return only ? Object.fromEntries(only.map(name => [name, fields[name]])) : fields;
   };
@@ -58,6 +70,18 @@
       return { error: { message: "No response from the server. A change may still be stored." } };
     }
   };
+
+  // A probe with a credential or an authority takes the route that stores these first.
+  /** @type {(form: HTMLFormElement, path: string, probe: Fields) => Promise<Answer>} */
+  const sendWithAccess = (form, path, probe) => {
+    const access = valuesOf(form, "access");
+    if (!Object.values(access).some(Boolean)) return send(path, probe);
+    return send(path.replace(/probe-(\w+)$/, "access-$1"), { probe, access });
+  };
+
+  /** @type {(part: Element) => void} */
+  const clearAccess = part =>
+    part.querySelectorAll("[data-access]").forEach(field => Object.assign(field, { value: "" }));
 
   // The editor of a probe saves only its YAML. The server writes the short form into that.
   const shortForm = document.getElementById("settings");
@@ -77,6 +101,9 @@
   const showSetting = (field, values) => {
     const value = values[field.dataset.setting ?? ""];
     field.parentElement?.toggleAttribute("hidden", value === undefined);
+    document.querySelectorAll(`[data-with=${field.dataset.setting}]`).forEach(part => {
+      if (part.toggleAttribute("hidden", value === undefined)) clearAccess(part);
+    });
     if ("checked" in field && field.type === "checkbox") field.checked = Boolean(value);
     else field.value = String(value ?? "");
     written.set(field, valueOf(field));
@@ -119,6 +146,8 @@
   const openEditor = (proposal, namespace) => {
     Object.assign(document.querySelector("#editor [name=namespace]") ?? {}, { value: namespace });
     yaml.value = proposal.definition ?? "";
+    // A credential for one address must not go to the next one.
+    clearAccess(document.body);
     settings.forEach(field => showSetting(field, proposal.settings ?? {}));
     document.getElementById("tried")?.replaceChildren();
     document.getElementById("proposal")?.removeAttribute("hidden");
@@ -171,7 +200,7 @@
       showAnswer(place, { message: "Nothing was changed.", notes });
       return;
     }
-    const answer = draft.error ? draft : await send(path, fields);
+    const answer = draft.error ? draft : await sendWithAccess(form, path, fields);
     form.ariaBusy = null;
     answer.notes = [...notes, ...(answer.notes ?? [])];
     showAnswer(place, answer);
@@ -182,6 +211,7 @@
     // The browser's history must not bring a secret back.
     if (form.autocomplete === "off") form.reset();
     if (page) {
+      clearAccess(form);
       if (answer.message ?? answer.warning) sessionStorage.setItem(CARRIED, JSON.stringify(answer));
       location.assign(page);
       return;

@@ -21,6 +21,7 @@ use self::looks::looks;
 use self::timeline::timeline;
 pub use self::view::{Affected, Incident, Link};
 use crate::attention::{Handling, acknowledge_button, is_job, place};
+use crate::blocks::{figure, fold};
 use crate::charts::{Axis, lane, readout, start_of_data, strip};
 use crate::controls::{note_form, silence_form};
 use crate::marks::{Mark, mark, runs_by_prober};
@@ -45,6 +46,9 @@ pub fn incident(site: &Site, view: &Incident) -> String {
     let mut steps = Steps::of(site, &why);
     // The next section has the notifications of all alerts of the incident.
     steps.evaluation.retain(|(topic, _)| *topic != Topic::Notification);
+    // No probers vote on a job.
+    let has_job = view.probe.as_ref().is_some_and(|probe| is_job(&probe.status));
+    steps.evaluation.retain(|(topic, _)| *topic != Topic::Threshold || !has_job);
     let main = html! {
         (affected(&view.affected, view.affected_more))
         div.inc {
@@ -57,14 +61,17 @@ pub fn incident(site: &Site, view: &Incident) -> String {
                 (timeline(site, view, &note_form(&site.may, &view.whole)))
             }
             div {
+                (figures(view, now))
                 @if view.probe.is_some() { (for_whom(site, view)) } @else { section hidden {} }
-                section #evaluation .o4 { (steps.alert_evaluation()) }
                 (who_knows(&handling, &silence_form(&site.may, &view.whole.status), now))
-                (cost(view, now))
-                (alerts(&view.whole.status))
-                @if let Some(probe) = view.present() {
-                    @let trace_url = &view.around.trace_url;
-                    div.o6 { (newest_bad_runs(&probe.kind, probe.checks(), trace_url, site)) }
+                section.o6 {
+                    (fold("Alerts", &html! {
+                        (alerts(&view.whole.status))
+                        section #evaluation .first { (steps.alert_evaluation()) }
+                    }))
+                    @if let Some(probe) = view.present() {
+                        (newest_bad_runs(&probe.kind, probe.checks(), &view.around.trace_url, site))
+                    }
                 }
             }
         }
@@ -95,6 +102,7 @@ fn for_whom(site: &Site, view: &Incident) -> Markup {
     html! {
         section.first.o2 {
             @if let Some(probe) = view.present().filter(|probe| is_job(probe)) {
+                h2 { "Reports" }
                 (reports(probe, now))
             } @else if let Some(probe) = view.present() {
                 h2 { (title) small { (place(&probe.health())) } }
@@ -119,23 +127,40 @@ fn recording(site: &Site, view: &Incident) -> Markup {
     crate::recording::section(site, probe, run.as_deref())
 }
 
-fn cost(view: &Incident, now: Now<'_>) -> Markup {
-    let Some((slo, spending)) = &view.slo else { return html! {} };
-    let mut costs = spending.costs(&view.around, now.at).into_iter();
-    let own = costs.find(|(event, _)| event.incidents.contains(&view.number()));
+/// The size of the incident. The headline has its length.
+fn figures(view: &Incident, now: Now<'_>) -> Markup {
+    let opened = view.whole.status.opened_at;
     html! {
-        section.o4 {
-            h2 { "Budget impact" }
-            p {
-                @if let Some((event, bad)) = own.filter(|_| !slo.status.budget.unknown) {
-                    (percent(bad * spending.share_of_count)) " of the budget"
-                    @if event.to.is_none() { " so far" } ". "
-                }
-                a href=(slo_path(&slo.metadata)) { (text(&slo.metadata.name)) } ": "
-                (outlook(&slo.status, now)) "."
+        dl.figures.o2 {
+            @if let Some(outage) = view.outage().filter(|outage| outage.bad_runs > 0) {
+                @let all = html! {
+                    "of " (thousands(outage.bad_runs + outage.good_runs)) " in this outage"
+                };
+                div { (figure("Failed runs", &html! { (thousands(outage.bad_runs)) }, &all)) }
             }
+            @if view.began() < opened {
+                @let delay = html! { (between(view.began(), opened)) };
+                div { (figure("Time to alert", &delay, &html! {})) }
+            }
+            @if let Some(cost) = cost(view, now) { div { (cost) } }
         }
     }
+}
+
+/// The share of the error budget that the incident has spent.
+fn cost(view: &Incident, now: Now<'_>) -> Option<Markup> {
+    let (slo, spending) = view.slo.as_ref()?;
+    let mut costs = spending.costs(&view.around, now.at).into_iter();
+    let own = costs.find(|(event, _)| event.incidents.contains(&view.number()));
+    let share = match own {
+        Some((_, bad)) if !slo.status.budget.unknown => percent(bad * spending.share_of_count),
+        Some(_) | None => "–".to_owned(),
+    };
+    let note = html! {
+        a href=(slo_path(&slo.metadata)) { (text(&slo.metadata.name)) } ": "
+        (outlook(&slo.status, now))
+    };
+    Some(figure("Budget impact", &html! { (share) }, &note))
 }
 
 /// Lists the alerts of an incident.
@@ -143,19 +168,16 @@ fn alerts(incident: &probity_api::Incident) -> Markup {
     const SHOWN: usize = 10;
     let shown = &incident.alerts[..incident.alerts.len().min(SHOWN)];
     html! {
-        section.o5 {
-            h2 { "Alerts" }
-            ul.ev {
-                @for Object { status, .. } in shown {
-                    li {
-                        (text(&status.slo)) "/" (text(&status.rule)) " "
-                        small { (text(&status.severity)) ", " (text(status.shown_state())) }
-                    }
+        ul.ev {
+            @for Object { status, .. } in shown {
+                li {
+                    (text(&status.slo)) "/" (text(&status.rule)) " "
+                    small { (text(&status.severity)) ", " (text(status.shown_state())) }
                 }
             }
-            @if incident.alert_count > shown.len() {
-                p.note { "And " (thousands((incident.alert_count - shown.len()) as u64)) " more." }
-            }
+        }
+        @if incident.alert_count > shown.len() {
+            p.note { "And " (thousands((incident.alert_count - shown.len()) as u64)) " more." }
         }
     }
 }

@@ -17,7 +17,7 @@ addEventListener("keydown", event => {
     return;
   }
   if (event.ctrlKey || event.metaKey || event.altKey) return;
-  const rows = all("[data-row]").filter(row => row.offsetParent);
+  const rows = all("[data-row]").filter(row => row.offsetParent && !row.closest(".fold:not([open])"));
   const at = rows.indexOf(document.activeElement);
   if (event.key === "/") {
     event.preventDefault();
@@ -64,7 +64,7 @@ addEventListener("submit", async event => {
 const choices = new Map();
 const nameOf = details => {
   const [first, second] = details.querySelector("summary").childNodes;
-  return `${first.textContent} ${details.querySelector(".run") ? second.textContent : ""}`;
+  return `${first.textContent} ${details.querySelector(":scope > .run") ? second.textContent : ""}`;
 };
 
 addEventListener("click", event => {

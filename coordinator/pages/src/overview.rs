@@ -11,6 +11,7 @@ use crate::fields::result_area;
 use crate::findings::{Condition, Findings, Firing, Overview, is_open};
 use crate::groups::{FEW_PROBES, groups};
 use crate::marks::with_commands;
+use crate::missing_receivers;
 use crate::own_health::{BLIND, NOT_LIVE, blindness, silent_coordinators};
 use crate::probe_state::recovery;
 use crate::probe_table::probe_table;
@@ -26,10 +27,13 @@ pub fn overview(site: &Site, view: &Overview) -> String {
     let (now, found) = (site.now(), Findings::of(view));
     let mut remarks = remarks(site, view);
     remarks.extend(site.status.differing_files.iter().map(String::as_str));
+    let unrouted = missing_receivers::take(&mut remarks);
+    let is_new = is_new(view);
     let main = html! {
         (result_area("result"))
+        (missing_receivers::notice(site, &unrouted))
         (crate::demo::game_day_panel(site, &view.game_days))
-        (probe_table(site, &view.table, &view.search))
+        @if is_new { (first_steps(site)) } @else { (probe_table(site, &view.table, &view.search)) }
         (open_incidents(now, &found))
         @if !remarks.is_empty() {
             section {
@@ -40,9 +44,29 @@ pub fn overview(site: &Site, view: &Overview) -> String {
         @if view.total > FEW_PROBES || view.search.by != Grouping::Namespace {
             (groups(site, &view.groups, &view.search))
         }
-        div.half { (what_changed(now, view)) (coverage(site, view)) }
+        @if !is_new { div.half { (what_changed(now, view)) (coverage(site, view)) } }
     };
     document(site, &head(site, view, &found), &main)
+}
+
+/// Whether nothing is monitored yet.
+fn is_new(view: &Overview) -> bool {
+    view.total == 0 && view.search.words.is_empty() && view.slos.items.is_empty()
+}
+
+fn first_steps(site: &Site) -> Markup {
+    html! {
+        section #first-steps .first {
+            p { "A probe checks a website, an API or a server, and alerts you when it fails." }
+            @if !site.may.edit.is_empty() {
+                p.act {
+                    a.btn.main href="/probes/new" { "Add probe" }
+                    a.btn href="/probes/new-job" { "Add cron job" }
+                }
+            }
+            p.note { "In a terminal: " code { "probity add https://shop.example.com" } }
+        }
+    }
 }
 
 pub(crate) fn head(site: &Site, view: &Overview, found: &Findings<'_>) -> Head {
@@ -317,9 +341,6 @@ fn more(site: &Site, view: &Overview, found: &Findings<'_>) -> Markup {
         }
         @if view.total == 0 && !view.slos.items.is_empty() {
             a href="/slos" { "See the budgets" } "."
-        } @else if view.total == 0 && view.search.words.is_empty() {
-            "Probes can also come from files: " code { "probity apply -f probes.yaml" } ". "
-            code { "probity explain probe" } " shows what they can contain."
         }
     }
 }

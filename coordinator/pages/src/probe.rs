@@ -1,6 +1,8 @@
-//! The page of a probe: what is wrong with it, and since when?
+//! The page of a probe: its status, three figures and one chart. While something is wrong, it also
+//! says why. All other details are folded.
 
 mod buttons;
+mod figures;
 pub(crate) mod job;
 mod past;
 mod targets;
@@ -19,6 +21,7 @@ use probity_proto::alert_source::AlertSource;
 use probity_proto::text::{printable, printable_lines};
 
 use crate::attention::{Handling, is_job, pause, place, source};
+use crate::blocks::fold;
 use crate::charts::{seconds, start_of_data};
 use crate::failures::failures;
 use crate::fields::result_area;
@@ -131,7 +134,6 @@ impl ProbePage {
 /// Builds the page of a probe.
 pub fn probe(site: &Site, view: &ProbePage) -> String {
     let (probe, now) = (&view.probe.status, site.now());
-    let began = start_of_data(&view.hours, view.probe.metadata.created_at);
     let keeps_chart = view.keeps_history && view.chosen.step_seconds == 0;
     let why = view.explain();
     let mut steps = Steps::of(site, &why);
@@ -141,43 +143,68 @@ pub fn probe(site: &Site, view: &ProbePage) -> String {
     {
         steps.evaluation.insert(0, (Topic::Fact(FactKind::Target), key));
     }
-    let main = html! {
-        (result_area("result"))
-        (buttons::pause_dialog(&site.may, &view.probe.metadata))
-        section #chart .first data-keep[keeps_chart] { @if !keeps_chart { (chart(site, view)) } }
+    // No probers vote on a job.
+    steps.evaluation.retain(|(topic, _)| *topic != Topic::Threshold || !is_job(probe));
+    let explanation = html! {
         div.half {
             section #failure .first { (steps.latest_failure(site, &why, &view.around.trace_url)) }
             section #evaluation .first { (steps.alert_evaluation()) }
         }
+    };
+    let is_troubled = probe.health().state <= HealthState::NoData || view.alert().is_some();
+    let gaps = if view.chosen.missing_files > 0 { &view.chosen } else { &view.hours };
+    // Live updates match elements by position, so each optional part has a place of its own.
+    let main = html! {
+        (result_area("result"))
+        (buttons::pause_dialog(&site.may, &view.probe.metadata))
+        (figures(view, now))
+        section #chart .first data-keep[keeps_chart] { @if !keeps_chart { (chart(site, view)) } }
+        (of_history(view, "history", || past::gaps(gaps)))
+        div { @if is_troubled { (explanation) } }
         div { @if probe.check_count > 1 { (targets::table(probe, &view.uptimes, now)) } }
-        (of_history(view, "history", || html! {
-            section { h2 { "Uptime" } (past::uptime(&view.hours, began, now)) }
-            (past::gaps(if view.chosen.missing_files > 0 { &view.chosen } else { &view.hours }))
-            (past::latency_details(&view.chosen, &view.around.events, began, now))
-        }))
-        div.half {
-            div {
-                (newest_bad_runs(&probe.kind, probe.checks(), &view.around.trace_url, site))
-                @let run = newest_bad(probe.checks()).and_then(|(_, run)| run.trace_id.as_deref());
-                (crate::recording::section(site, &view.probe, run))
-                section {
-                    h2 { "Definition" }
-                    pre { code { (printable_lines(&view.definition)) } }
-                    p.note #origin { (view.source.sentence()) }
-                }
-            }
-            div {
-                @if is_job(probe) { section { (job::reports(probe, now)) } }
-                @else if !site.is_one_host {
-                    (probers(probe.checks(), now))
-                    (of_history(view, "zones", || past::zone_counts(&view.chosen)))
-                }
-                (budgets(view, now))
+        div {
+            @let run = newest_bad(probe.checks()).and_then(|(_, run)| run.trace_id.as_deref());
+            (crate::recording::section(site, &view.probe, run))
+        }
+        div { (failures(&view.around, now)) }
+        section {
+            div { @if !is_troubled { (fold("Latest failure and alert rules", &explanation)) } }
+            (details(site, view))
+        }
+    };
+    document(site, &head(site, view), &main)
+}
+
+fn figures(view: &ProbePage, now: Now<'_>) -> Markup {
+    let probe = &view.probe.status;
+    let began = start_of_data(&view.hours, view.probe.metadata.created_at);
+    let others = match is_job(probe) {
+        true => figures::reports(probe, now),
+        false => [figures::latency(probe), figures::certificate(probe, now)],
+    };
+    html! {
+        dl.figures {
+            (of_history(view, "uptime", || figures::uptime(&view.hours, began, now)))
+            @for figure in others { div { (figure) } }
+        }
+    }
+}
+
+/// The folds at the end of the page.
+fn details(site: &Site, view: &ProbePage) -> Markup {
+    let (probe, now) = (&view.probe.status, site.now());
+    html! {
+        div { (newest_bad_runs(&probe.kind, probe.checks(), &view.around.trace_url, site)) }
+        div {
+            @if is_job(probe) { (fold("Reports", &job::reports(probe, now))) }
+            @else if !site.is_one_host {
+                (fold("Probers", &probers(probe.checks(), now)))
             }
         }
-        (failures(&view.around, now))
-    };
-    document(site, &head(site, view, began), &main)
+        div { @if view.slos().next().is_some() { (fold("Error budgets", &budgets(view, now))) } }
+        (fold("Definition", &html! { pre { code { (printable_lines(&view.definition)) } } }))
+        p.note #origin { (view.source.sentence()) }
+    }
 }
 
 /// Renders a `<div>` for content that is based on the probe's past runs. Normally `draw` fills the
@@ -208,6 +235,8 @@ fn chart(site: &Site, view: &ProbePage) -> Markup {
                 "Latency and runs"
                 @if let Some((from, to)) = view.zoom {
                     " " small { (between(from, to)) " from " (moment(from, now)) }
+                } @else if source.began > source.range.start {
+                    " " small { "all data so far" }
                 }
             }
             span.by role="group" aria-label="Range" {
@@ -249,7 +278,7 @@ fn status_detail(probe: &Probe, health: &Health, now: Now<'_>) -> String {
     detail.unwrap_or_default()
 }
 
-fn head(site: &Site, view: &ProbePage, began: Timestamp) -> Head {
+fn head(site: &Site, view: &ProbePage) -> Head {
     let now = site.now();
     let probe = &view.probe.status;
     let name = printable(view.probe.metadata.shown_name()).into_owned();
@@ -264,14 +293,7 @@ fn head(site: &Site, view: &ProbePage, began: Timestamp) -> Head {
     head.status =
         html! { (badge(&health.state)) " " span { (status_detail(probe, &health, now)) } };
     head.more = html! {
-        // A live update keeps the uptime only if its position stays the same.
-        span { @if is_job(probe) { (job::schedule(probe, now)) } @else { (schedule(site, view)) } }
-        span #uptime data-keep[view.keeps_history] { (past::uptime_line(&view.hours, began, now)) }
-        @if let ([check], 1) = (probe.checks(), probe.check_count)
-            && let Some(end) = targets::certificate(check, now)
-        {
-            " Certificate " (end) "."
-        }
+        @if is_job(probe) { (job::schedule(probe, now)) } @else { (schedule(site, view)) }
         @if let (Some(why), None) = (&probe.nobody, pause(probe)) {
             " No prober runs it: " (text(why)) "."
         }
@@ -317,46 +339,38 @@ fn probers(checks: &[Check], now: Now<'_>) -> Markup {
     const SHOWN: usize = 12;
     let voters = || checks.iter().flat_map(|check| &check.probers);
     html! {
-        section {
-            h2 { "Probers" }
-            table.t.probers {
-                thead { tr { th { "Prober" } th { "Recent runs" } th { "Latest" } } }
-                tbody {
-                    @for voter in voters().take(SHOWN) {
-                        tr {
-                            td { (text(&voter.prober)) }
-                            td { (ticks(voter)) }
-                            td {
-                                @if voter.last_reason == Some(Outcome::GOOD) {
-                                    (duration(voter.last_duration_seconds.unwrap_or(0.0)))
-                                } @else {
-                                    span.bad-t { (optional(&voter.last_reason).replace('_', " ")) }
-                                }
-                                @if let Some(at) = voter.last_at { ", " (ago(at, now)) }
+        table.t.probers {
+            thead { tr { th { "Prober" } th { "Recent runs" } th { "Latest" } } }
+            tbody {
+                @for voter in voters().take(SHOWN) {
+                    tr {
+                        td { (text(&voter.prober)) }
+                        td { (ticks(voter)) }
+                        td {
+                            @if voter.last_reason == Some(Outcome::GOOD) {
+                                (duration(voter.last_duration_seconds.unwrap_or(0.0)))
+                            } @else {
+                                span.bad-t { (optional(&voter.last_reason).replace('_', " ")) }
                             }
+                            @if let Some(at) = voter.last_at { ", " (ago(at, now)) }
                         }
                     }
                 }
             }
-            @if voters().count() > SHOWN {
-                p.note { "The first " (SHOWN) " of " (thousands(voters().count() as u64)) "." }
-            }
+        }
+        @if voters().count() > SHOWN {
+            p.note { "The first " (SHOWN) " of " (thousands(voters().count() as u64)) "." }
         }
     }
 }
 
 fn budgets(view: &ProbePage, now: Now<'_>) -> Markup {
     html! {
-        @if view.slos().next().is_some() {
-            section {
-                h2 { "Error budgets" }
-                ul.ev {
-                    @for slo in view.slos() {
-                        li {
-                            a href=(slo_path(&slo.metadata)) { (text(&slo.metadata.name)) }
-                            ": " (outlook(&slo.status, now))
-                        }
-                    }
+        ul.ev {
+            @for slo in view.slos() {
+                li {
+                    a href=(slo_path(&slo.metadata)) { (text(&slo.metadata.name)) }
+                    ": " (outlook(&slo.status, now))
                 }
             }
         }

@@ -67,7 +67,10 @@ pub fn new_probe(site: &Site, choices: &Choices) -> String {
     let sentence = "New probe".to_owned();
     let mut head = Head::new(Section::Overview, Tone::Fine, "new probe", sentence);
     head.is_still = true;
-    head.more = html! { "Probity looks at it a few times, and proposes a probe." };
+    head.more = html! {
+        "Probity looks at the address a few times, and proposes a probe. "
+        a href={ "/probes/new-job" (choices.query()) } { "Monitor a cron job instead" } "."
+    };
     if site.may.edit.is_empty() {
         return document(site, &head, &missing_right(&site.may));
     }
@@ -136,6 +139,7 @@ fn editor_form(editor: &ProbeEditor) -> Markup {
         form #editor .fields data-post="/api/v1/probe-edits" data-result="tried" method="post" {
             (identity(&editor.metadata, editor.version))
             (settings(editor))
+            (access(&editor.settings))
             details #yaml {
                 summary { "All settings, as YAML" }
                 textarea #definition name="definition" rows="18" aria-label="Definition"
@@ -151,6 +155,47 @@ fn editor_form(editor: &ProbeEditor) -> Markup {
             }
         }
         (result_area("tried"))
+    }
+}
+
+/// The fields for a protected target. The script sends them beside the YAML, and no page gets their
+/// values back. Each is shown together with the setting that `data-with` names.
+fn access(settings: &ProbeSettings) -> Markup {
+    let lacks_requests = settings.headers.is_none();
+    let lacks_tls = settings.any_certificate.is_none();
+    html! {
+        details #credentials data-with="headers" hidden[lacks_requests] {
+            summary { "Credentials" }
+            div.fields {
+                label {
+                    "Token or password"
+                    input data-access="secret" type="password" autocomplete="new-password";
+                    small {
+                        "It becomes a secret for this address and these certificate settings, so "
+                        "enter it again if you change them. Empty: no change"
+                    }
+                }
+                label {
+                    "User name"
+                    input data-access="username" autocapitalize="off" autocomplete="off";
+                    small { "Only for a password" }
+                }
+                label {
+                    "Header of the token"
+                    input data-access="header" autocapitalize="off" autocomplete="off";
+                    small { "Such as X-Api-Key. Empty: a bearer token" }
+                }
+            }
+        }
+        details #authority data-with="anyCertificate" hidden[lacks_tls] {
+            summary { "Private certificate authority" }
+            label {
+                "Certificate of the authority"
+                textarea data-access="ca" rows="4" autocomplete="off" spellcheck="false"
+                    placeholder="-----BEGIN CERTIFICATE-----" {}
+                small { "In PEM. Empty: no change" }
+            }
+        }
     }
 }
 
@@ -194,7 +239,7 @@ fn settings(editor: &ProbeEditor) -> Markup {
                 "Headers"
                 textarea data-setting="headers" rows="3" autocapitalize="off" autocomplete="off"
                     spellcheck="false" { (headers.as_deref().unwrap_or_default()) }
-                small { "One “Name: value” per line. For a credential, write $(secrets.NAME)" }
+                small { "One “Name: value” per line. Put a token under Credentials" }
             }
             (field("statusCodes", "Status codes", status_codes, "Such as 200, 3xx. Empty: 2xx"))
             (field("text", "Required text", text, "Empty: no text is required"))

@@ -131,10 +131,12 @@ pub(crate) fn newest_bad_runs(
     }
     let shown = &bad[..bad.len().min(SHOWN)];
     let longest = shown.iter().map(|(_, run)| run.duration_seconds).fold(1e-6, f64::max);
+    if shown.is_empty() {
+        return html! {};
+    }
     html! {
-        section {
-            h2 { "Latest bad runs" }
-            @if shown.is_empty() { p.dim { "No details are stored." } }
+        details.fold {
+            summary { "Latest bad runs" }
             @for (i, (voter, run)) in shown.iter().enumerate() {
                 details open[i == 0] {
                     summary.run data-row {

@@ -10,6 +10,9 @@ use crate::search::Search;
 use crate::times::{Now, Zone, clock};
 use crate::words::{capitalized, count, duration, text};
 
+/// The headline for an address that no route has.
+pub(crate) const NO_PAGE: &str = "No page has this address.";
+
 /// The data that all pages share: the cluster's status and the viewer's settings.
 #[derive(Debug, Clone, Default)]
 pub struct Site {
@@ -93,16 +96,18 @@ pub(crate) enum Section {
     Slos,
     Incidents,
     Alerting,
+    StatusPages,
     GameDays,
     Drills,
     Fleet,
 }
 
-const SECTIONS: [(Section, &str, &str); 7] = [
+const SECTIONS: [(Section, &str, &str); 8] = [
     (Section::Overview, "/", "Overview"),
     (Section::Slos, "/slos", "SLOs"),
     (Section::Incidents, "/incidents", "Incidents"),
     (Section::Alerting, "/alerting", "Alerting"),
+    (Section::StatusPages, "/status-pages", "Status pages"),
     (Section::GameDays, "/gamedays", "Game days"),
     (Section::Drills, "/drills", "Drills"),
     (Section::Fleet, "/fleet", "Fleet"),
@@ -114,6 +119,10 @@ pub(crate) fn probe_path(namespace: &str, name: &str) -> String {
 
 pub(crate) fn slo_path(slo: &Metadata) -> String {
     format!("/slos/{}/{}", slo.namespace, slo.name)
+}
+
+pub(crate) fn status_page_path(page: &Metadata) -> String {
+    format!("/status-pages/{}/{}", page.namespace, page.name)
 }
 
 pub(crate) fn game_day_path(day: &Metadata) -> String {
@@ -261,7 +270,12 @@ fn footer(site: &Site, head: &Head) -> Markup {
     let healthy = probers.alive.saturating_sub(probers.sick);
     html! {
         footer {
-            @if !head.is_still { span.age { "Live, " (duration(as_of.age_seconds)) " old" } }
+            @if !head.is_still {
+                span.age {
+                    "Live"
+                    @if head.section == Section::Fleet { ", " (duration(as_of.age_seconds)) " old" }
+                }
+            }
             @if site.shows_fleet() {
                 @if status.members.iter().all(|m| m.reachable.is_some()) {
                     span { (reached) " of " (coordinators) }
@@ -305,6 +319,14 @@ fn keys() -> Markup {
 pub fn message(site: &Site, problem: &str) -> String {
     let sentence = format!("{}.", capitalized(&text(problem)));
     let mut head = Head::new(Section::Overview, Tone::Fine, problem, sentence);
+    head.actions = html! { p.act { a.btn href="/" { "Overview" } } };
+    document(site, &head, &html! {})
+}
+
+/// The page for an address that no route has.
+pub fn unknown_address(site: &Site) -> String {
+    let mut head = Head::new(Section::Overview, Tone::Fine, "not found", NO_PAGE.to_owned());
+    head.is_still = true;
     head.actions = html! { p.act { a.btn href="/" { "Overview" } } };
     document(site, &head, &html! {})
 }

@@ -14,6 +14,7 @@ use probity_proto::alert_source::AlertSource;
 pub use self::periods::slo_report;
 use self::words::{counted, exact_percent, goal, measures, window};
 use crate::attention::{Handling, source};
+use crate::blocks::fold;
 use crate::marks::{Mark, mark};
 use crate::shell::{Head, Section, Site, Tone, document, probe_path, slo_path};
 use crate::surroundings::{EventKind, Spending, Surroundings};
@@ -93,6 +94,7 @@ pub fn slo(site: &Site, view: &SloPage) -> String {
             @if status.unit != SloUnit::Composite { (sensitivity::sensitivity(status)) }
         }
         (periods::of_slo(&view.slo.metadata, &view.periods))
+        div { (budget_note(view)) }
         @if !status.probe.is_empty() && !view.spending.limits_duration {
             section {
                 h2 { "Limitations" }
@@ -113,9 +115,9 @@ fn head(view: &SloPage, now: Now<'_>) -> Head {
         _ if status.no_data => format!("Too much data is missing or wrong to evaluate {name}."),
         (None, _) => format!("The budget of {name} is not known."),
         _ if status.is_spent() => format!("The budget of {name} is spent."),
-        (Some(left), None) => format!("{} of the budget is left.", percent(left)),
+        (Some(left), None) => format!("{name} has {} of its budget left.", percent(left)),
         (Some(left), Some(at)) => format!(
-            "{} of the budget is left. At this rate it is gone at {}.",
+            "{name} has {} of its budget left. At this rate it is gone at {}.",
             percent(left),
             moment(at, now)
         ),
@@ -125,7 +127,6 @@ fn head(view: &SloPage, now: Now<'_>) -> Head {
     let mut head = Head::new(Section::Slos, tone(slo, alerts), &name, sentence);
     head.more = html! {
         (about(&name, status, now))
-        (budget_note(view))
         @if !firing.is_empty() {
             "Firing: " (names(firing)) ". "
             @if outage_state(&slo.metadata, alerts) == Some(&OutageState::Recovered) {
@@ -159,16 +160,17 @@ fn budget_note(view: &SloPage) -> Markup {
     }
     let achieved = slo.amounts.as_ref().and_then(|amounts| amounts.good_share());
     let is_below = achieved.is_some_and(|share| share * 1e6 < f64::from(slo.target_ppm));
-    html! {
-        @if is_below && slo.unit != SloUnit::Composite {
-            "The result so far is below the objective, but covers only the time with data. "
-            "The budget is sized for the whole window, so some of it is left. "
-        }
-        @if periods::is_missed_so_far(&view.slo.metadata, &view.periods) {
-            "“Missed so far” under Periods counts only the current period up to now, "
-            "while the budget covers the whole window. "
-        }
+    let is_below = is_below && slo.unit != SloUnit::Composite;
+    if !is_below && !periods::is_missed_so_far(&view.slo.metadata, &view.periods) {
+        return html! {};
     }
+    let reason = html! {
+        p.prose {
+            "A result covers only the time with data, up to now. "
+            "The budget is sized for the whole window, so some of it is left."
+        }
+    };
+    fold("Result below the objective, but budget left", &reason)
 }
 
 /// Says what an SLO asks for, what it has, and what is wrong with its data.

@@ -172,7 +172,7 @@ fn incident_answers_the_questions_of_a_person_on_call() {
         "<dt>Response</dt><dd><code>pool exhausted</code>",
         "2 of 2 counted zones failing",
         "<dt>Last change</dt><dd>checkout v2 was deployed, 28\u{a0}s before</dd>",
-        "oncall was notified at <time title=\"2026-12-23 03:04:",
+        "oncall: delivered at <time title=\"2026-12-23 03:04:",
         "<li><b>TCP</b><span>14\u{a0}ms</span></li>",
         "href=\"https://wiki.example.com/a\">Runbook</a>",
         "data-namespace=\"shop\" data-alert=\"checkout/down\"",

@@ -34,6 +34,8 @@ impl Steps {
                 Topic::Fact(FactKind::SeenFrom) if site.is_one_host => {}
                 Topic::Fact(_) | Topic::Response => steps.failure.push((topic, lines)),
                 Topic::Runs if lines.is_empty() => {}
+                // The row counts the votes of probers, which the pages of one host never mention.
+                Topic::Threshold if site.is_one_host => {}
                 Topic::Outage
                 | Topic::Runs
                 | Topic::Threshold

@@ -1,6 +1,7 @@
 //! The configuration of a coordinator. It comes from `coordinator.yaml`, or `probity up` builds it.
 
 mod backup;
+mod publication;
 mod secrets;
 mod shared;
 mod up;

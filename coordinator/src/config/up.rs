@@ -15,6 +15,7 @@ use serde_json::Value;
 
 use super::{CoordinatorConfig, File, read_file};
 use crate::http_tls::HttpTls;
+use crate::status_page::StatusPageFlag;
 
 /// The flags of `up` that override keys of the file.
 #[derive(Debug, Clone)]
@@ -119,6 +120,18 @@ impl UpFile {
         if self.file.advertise.is_none() && !grpc.or(http).is_some_and(is_specific) {
             self.advertise(HostPort(grown.advertise));
         }
+    }
+
+    /// Whether a status page is set to be public.
+    pub fn has_status_page(&self) -> bool {
+        self.file.status_page.is_some()
+    }
+
+    /// Sets `statusPage`, also for the members that join later.
+    pub fn publish(&mut self, flag: &StatusPageFlag) -> Result<(), serde_json::Error> {
+        self.file.status_page = Some(serde_json::from_value(flag.setting())?);
+        self.written["statusPage"] = flag.setting();
+        Ok(())
     }
 
     /// The directory for all data.

@@ -34,7 +34,7 @@ pub(super) fn write(old: &Value, typed: &str) -> Result<Option<Value>, Status> {
             }
             _ if is_credential(name, text) => {
                 return Err(invalid(
-                    "every viewer could read this credential: store it as a secret and write \
+                    "every viewer could read this credential: enter it under Credentials, write \
                      $(secrets.NAME), or set a public value in the YAML",
                 ));
             }

@@ -1,12 +1,14 @@
-//! Reads and changes the definition of a probe for its editor.
+//! Turns the fields of forms into definitions, and reads them back for the editor of a probe.
 //!
-//! The short form has no model of its own. It changes single values in the document, so it keeps
+//! Its short form has no model of its own. It changes single values in the document, so it keeps
 //! each field that it does not show.
 
+pub(crate) mod access;
 pub(crate) mod added_file;
 mod check_from;
 pub(crate) mod durations;
 mod headers;
+pub(crate) mod mail;
 pub(crate) mod parse;
 pub(crate) mod settings;
 pub(crate) mod yaml;

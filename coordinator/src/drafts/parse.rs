@@ -4,7 +4,7 @@ use probity_proto::ResourceKind;
 use probity_proto::v1::Resource;
 use probity_resources::{Problem, SourceFile, owned_slo};
 use probity_rpc::v1::ProblemMessage;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tonic::Status;
 
 /// The name of the file in warnings.
@@ -78,4 +78,17 @@ fn describe(problem: &ProblemMessage) -> String {
     };
     let hint = if hint.is_empty() { String::new() } else { format!(" ({hint})") };
     probity_proto::text::shorten(&format!("{place}{message}{hint}"), PROBLEM_CHARS_MAX)
+}
+
+/// The name of a resource, from the words that a person has typed.
+pub(crate) fn name_of(typed: &str) -> String {
+    typed.trim().to_lowercase().replace(' ', "-")
+}
+
+/// The text of a document that the fields of a form have made.
+pub(crate) fn text_of(kind: ResourceKind, metadata: Value, spec: Value) -> String {
+    let document = json!({
+        "apiVersion": "probity/v1", "kind": kind.name(), "metadata": metadata, "spec": spec
+    });
+    probity_proto::text::json_safe(&format!("{document}\n"))
 }

@@ -8,13 +8,14 @@ use serde_json::{Value, json};
 use tonic::Status;
 
 use super::durations::as_in_files;
+use super::parse::name_of;
 use super::{check_from, headers};
 
 const BODY: &[&str] = &["http", "expect", "body"];
-const HEADERS: &[&str] = &["http", "headers"];
+pub(super) const HEADERS: &[&str] = &["http", "headers"];
 const METHOD: &[&str] = &["http", "method"];
 const SIZE: &[&str] = &["http", "expect", "size"];
-const STATUS: &[&str] = &["http", "expect", "status"];
+pub(super) const STATUS: &[&str] = &["http", "expect", "status"];
 const TITLE: &[&str] = &["http", "expect", "title"];
 
 /// Reads the settings that a probe of this kind has.
@@ -63,7 +64,7 @@ pub(super) fn write(document: &mut Value, settings: ProbeSettings) -> Result<(),
     let [interval, down_for] = [interval, down_for].map(|typed| Some(as_in_files(&typed?)));
     let before = read(document);
     let old_name = before.name.unwrap_or_default();
-    let name = name.map_or(old_name.clone(), |name| name.trim().to_lowercase().replace(' ', "-"));
+    let name = name.map_or(old_name.clone(), |name| name_of(&name));
     document["metadata"]["name"] = json!(name);
     let spec = &mut document["spec"];
     // The default rules would page for two bad runs, so a new SLO gets those of `add --slo`.
@@ -110,7 +111,7 @@ pub(super) fn write(document: &mut Value, settings: ProbeSettings) -> Result<(),
     Ok(())
 }
 
-fn lacks(key: &str) -> Status {
+pub(super) fn lacks(key: &str) -> Status {
     Status::invalid_argument(format!("this kind of probe has no setting {key}"))
 }
 
@@ -192,7 +193,7 @@ fn scheme(spec: &Value) -> String {
 }
 
 /// The place of `skipVerify`, if the probe can meet a certificate.
-fn trust_path(spec: &Value) -> Option<Vec<&'static str>> {
+pub(super) fn trust_path(spec: &Value) -> Option<Vec<&'static str>> {
     let kind = match scheme(spec).as_str() {
         scheme if scheme == "tls" || !spec["tls"].is_null() => {
             return Some(vec!["tls", "skipVerify"]);
@@ -209,16 +210,16 @@ fn trust_path(spec: &Value) -> Option<Vec<&'static str>> {
     Some(vec![kind, "tls", "skipVerify"])
 }
 
-fn get<'a>(value: &'a Value, path: &[&str]) -> &'a Value {
+pub(super) fn get<'a>(value: &'a Value, path: &[&str]) -> &'a Value {
     path.iter().fold(value, |value, key| &value[key])
 }
 
-fn list<'a>(spec: &'a Value, path: &[&str]) -> &'a [Value] {
+pub(super) fn list<'a>(spec: &'a Value, path: &[&str]) -> &'a [Value] {
     get(spec, path).as_array().map_or(&[], Vec::as_slice)
 }
 
 /// Sets or removes a value. An emptied object stays, because `tls: {}` has a meaning.
-fn set(value: &mut Value, path: &[&str], new: Option<Value>) {
+pub(super) fn set(value: &mut Value, path: &[&str], new: Option<Value>) {
     if new.is_some() && !value.is_object() {
         *value = json!({});
     }

@@ -8,6 +8,7 @@ use probity_coordinator_api::TimeSlice;
 use probity_coordinator_node::ProposeError;
 use probity_core::State;
 use probity_otel::work::WORK;
+use probity_proto::ResourceKind;
 use probity_proto::v1::*;
 use probity_rpc::v1::*;
 use tonic::{Request, Status};
@@ -22,6 +23,8 @@ use crate::secret_uses::unusable::Candidates;
 
 /// Number of tries for a change of resources that conflicts with concurrent changes.
 const CONFLICT_TRIES: usize = 5;
+/// Additional status pages of one change are only counted.
+const PUBLICATIONS_MAX: usize = 5;
 
 impl OperatorService {
     /// Handles `apply`.
@@ -51,14 +54,30 @@ impl OperatorService {
         }
         let answer = info_span!(target: WORK, "answer");
         if reviewed.has_quick_reply() {
-            return Ok(answer.in_scope(|| reviewed.reply()));
+            return Ok(self.note_publications(answer.in_scope(|| reviewed.reply())));
         }
         let finish = move || (reviewed.edit(), reviewed.reply());
         let (edit, mut reply) = run_blocking(finish).instrument(answer).await?;
         if let Some(edit) = edit {
             reply.review_json = self.review_pages(&caller, &namespace, edit, accepted).await?;
         }
-        Ok(reply)
+        Ok(self.note_publications(reply))
+    }
+
+    /// Adds a note for each StatusPage of a change: whether it is public, or how to publish it.
+    fn note_publications(&self, mut reply: ApplyReply) -> ApplyReply {
+        let kept = reply.changes.iter().filter(|change| change.action != "deleted");
+        let keys = kept.flat_map(|change| &change.key);
+        let mut pages = keys.filter(|key| key.kind == ResourceKind::StatusPage);
+        for ResourceKey { namespace, name, .. } in pages.by_ref().take(PUBLICATIONS_MAX) {
+            let state = self.config.publication(namespace, name).describe(namespace, name);
+            reply.notes.push(format!("status page {name} {state}"));
+        }
+        let more = pages.count();
+        if more > 0 {
+            reply.notes.push(format!("and {more} more status pages; only one can be public"));
+        }
+        reply
     }
 
     /// A member from before the last release may return, and drop fields of a resource. This build

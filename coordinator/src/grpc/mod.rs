@@ -37,6 +37,7 @@ mod repair;
 pub(crate) mod review;
 mod roll_call;
 mod service;
+mod status_page_forms;
 mod stop;
 mod takeover;
 mod trials;
@@ -56,9 +57,10 @@ use crate::auth::Admitted;
 pub(crate) use access_service::AccessService;
 use reads::WatchStream;
 pub(crate) use service::OperatorService;
+pub(crate) use status_page_forms::STATUS_PAGE_PREFIX;
 
 /// Finishes a change of both files and resources, even if its caller does not wait.
-async fn to_the_end<T: Send + 'static>(
+pub(crate) async fn to_the_end<T: Send + 'static>(
     change: impl Future<Output = Result<T, Status>> + Send + 'static,
 ) -> Result<Response<T>, Status> {
     tokio::spawn(change).await.map_err(|e| Status::internal(e.to_string()))?.map(Response::new)
@@ -335,7 +337,7 @@ impl Operator for OperatorService {
         request: Request<AddReceiverRequest>,
     ) -> Result<Response<AddReceiverReply>, Status> {
         let this = self.clone();
-        to_the_end(async move { this.add_chat(request).await }).await
+        to_the_end(async move { this.add_from_form(request).await }).await
     }
 
     async fn remove_receiver(
@@ -343,7 +345,7 @@ impl Operator for OperatorService {
         request: Request<RemovalRequest>,
     ) -> Result<Response<ApplyReply>, Status> {
         let this = self.clone();
-        to_the_end(async move { this.remove_chat(request).await }).await
+        to_the_end(async move { this.remove_from_form(request).await }).await
     }
 
     async fn save_probe(

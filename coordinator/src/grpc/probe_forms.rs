@@ -3,6 +3,8 @@
 //! A probe of the browser lives only in the store. If `add` has written the probe for this `up`,
 //! the form also changes its file, so that the two never disagree.
 
+use std::collections::BTreeSet;
+
 use probity_coordinator_node::own_resources::Place;
 use probity_proto::ResourceKind;
 use probity_proto::v1::{BrowserEdit, Resource};
@@ -12,10 +14,14 @@ use tonic::{Code, Request, Status};
 
 use super::browser_edits::{editing, request_of};
 use super::change_report::key_of;
+use super::own_host::add_secrets;
 use super::paging_review::Edit;
 use super::service::{OperatorService, run_blocking};
+use super::status_page_forms::STATUS_PAGE_PREFIX;
+use crate::auth::Admitted;
 use crate::drafts::added_file::AddedFile;
 use crate::drafts::parse::{FILE, document_of};
+use crate::form_secrets;
 
 const KIND: ResourceKind = ResourceKind::Probe;
 
@@ -25,8 +31,34 @@ impl OperatorService {
         request: Request<SaveProbeRequest>,
     ) -> Result<ApplyReply, Status> {
         let admitted = self.admit_to(&request, &request.get_ref().namespace).await?;
-        let SaveProbeRequest { request_id, namespace, definition, name, updated_at_us } =
-            request.into_inner();
+        let asked = request.into_inner();
+        if asked.name.starts_with(STATUS_PAGE_PREFIX) {
+            return self.save_status_page(admitted, asked).await;
+        }
+        let old = self.find(KIND, &asked.namespace, &asked.name).await?;
+        let mut reply = self.save_definition(admitted, asked).await?;
+        self.remove_unused_secrets(old.as_ref(), &mut reply).await;
+        Ok(reply)
+    }
+
+    /// Removes the secrets that forms have made for an `old` probe, unless a resource still uses
+    /// them. The change is already made, so an error here only leaves a file behind.
+    async fn remove_unused_secrets(&self, old: Option<&Resource>, reply: &mut ApplyReply) {
+        let mut names = BTreeSet::new();
+        add_secrets(&mut names, &old.map(document_of).unwrap_or_default()["spec"]);
+        for name in names.into_iter().filter(|name| form_secrets::is_own_name(name)) {
+            if matches!(form_secrets::is_mentioned(&self.node, name.clone()).await, Ok(false)) {
+                reply.notes.extend(self.remove_secret(&name).await.unwrap_or_default());
+            }
+        }
+    }
+
+    async fn save_definition(
+        &self,
+        admitted: Admitted,
+        asked: SaveProbeRequest,
+    ) -> Result<ApplyReply, Status> {
+        let SaveProbeRequest { request_id, namespace, definition, name, updated_at_us } = asked;
         let probe = self.parse_one(&admitted, KIND, &namespace, &definition).await?;
         if !name.is_empty() && name != probe.name {
             return Err(Status::invalid_argument(format!(
@@ -83,6 +115,9 @@ impl OperatorService {
         request: Request<DeleteProbeRequest>,
     ) -> Result<ApplyReply, Status> {
         let mut admitted = self.admit_to(&request, &request.get_ref().namespace).await?;
+        if request.get_ref().name.starts_with(STATUS_PAGE_PREFIX) {
+            return self.delete_status_page(admitted, request.into_inner()).await;
+        }
         let DeleteProbeRequest { request_id, namespace, name, updated_at_us } =
             request.into_inner();
         let own = self.node.own_resources();
@@ -117,8 +152,9 @@ impl OperatorService {
                     policy = None
                 }
                 Err(why) => return Err(why),
-                Ok(reply) => {
+                Ok(mut reply) => {
                     run_blocking(move || staged.map_or(Ok(()), |file| file.commit())).await??;
+                    self.remove_unused_secrets(Some(&probe), &mut reply).await;
                     return Ok(reply);
                 }
             }

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::str::FromStr;
+use std::sync::Arc;
 
 use jiff::tz::TimeZone;
 use probity_core::{State, resource_key};
@@ -12,7 +14,7 @@ use probity_proto::v1::{PublicService, StatusPageSpec};
 use probity_resources::{
     Parsed, STATUS_PAGE_ORIGINS_MAX, STATUS_PAGE_PROBES_MAX, logo_url, web_color, web_origin,
 };
-use probity_rpc::config::{ListenAddress, WebUrl};
+use probity_rpc::config::{ListenAddress, WebUrl, listen_address};
 use probity_rpc::config_object;
 
 const ZONE_HINT: &str = "expected a name such as Europe/Berlin";
@@ -21,18 +23,19 @@ const ZONE_HINT: &str = "expected a name such as Europe/Berlin";
 #[derive(Debug, Clone)]
 pub struct StatusPageConfig {
     pub(crate) listen: SocketAddr,
-    source: Source,
+    pub(crate) source: Arc<Source>,
 }
 
+/// Where the content of a page is defined.
 #[derive(Debug, Clone)]
-enum Source {
+pub(crate) enum Source {
     Resource { namespace: String, name: String },
     Configuration(Page),
 }
 
 /// What the page shows. Its services name their probes as `NAMESPACE/NAME`.
 #[derive(Debug, Clone)]
-pub(super) struct Page(pub(super) StatusPageSpec);
+pub(crate) struct Page(pub(super) StatusPageSpec);
 
 config_object! {
     /// `statusPage` in `coordinator.yaml`.
@@ -102,7 +105,43 @@ impl Page {
     }
 }
 
+/// The value of `up --status-page`: a StatusPage, and its public address.
+#[derive(Debug, Clone)]
+pub struct StatusPageFlag {
+    /// As `NAMESPACE/NAME`.
+    resource: String,
+    listen: SocketAddr,
+}
+
+impl FromStr for StatusPageFlag {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<StatusPageFlag, &'static str> {
+        const EXPECTED: &str = "expected [NAMESPACE/]NAME=IP:PORT, such as public=0.0.0.0:7610";
+        let (name, address) = text.split_once('=').ok_or(EXPECTED)?;
+        let resource = if name.contains('/') { name.to_owned() } else { format!("default/{name}") };
+        split_name(&resource).ok_or(EXPECTED)?;
+        let listen = listen_address(address).filter(|address| address.port() != 0);
+        Ok(StatusPageFlag { resource, listen: listen.ok_or(EXPECTED)? })
+    }
+}
+
+impl StatusPageFlag {
+    /// The value of `statusPage` that means the same.
+    pub(crate) fn setting(&self) -> serde_json::Value {
+        serde_json::json!({"listen": self.listen.to_string(), "resource": self.resource})
+    }
+}
+
 impl StatusPageConfig {
+    /// The address at which a browser on this host finds the page.
+    pub fn url(&self) -> String {
+        match self.listen.ip().is_unspecified() {
+            true => format!("http://localhost:{}", self.listen.port()),
+            false => format!("http://{}", self.listen),
+        }
+    }
+
     /// The settings without the address, which belongs to one host.
     pub(crate) fn content(&self) -> &dyn std::fmt::Debug {
         &self.source
@@ -110,13 +149,15 @@ impl StatusPageConfig {
 
     /// The key of the StatusPage that is served, unless the configuration describes the page.
     pub(crate) fn served_key(&self) -> Option<probity_core::Key> {
-        let Source::Resource { namespace, name } = &self.source else { return None };
+        let Source::Resource { namespace, name } = &*self.source else { return None };
         Some(resource_key(ResourceKind::StatusPage.name(), namespace, name))
     }
+}
 
+impl Source {
     /// Returns what the page shows, or `None` if its resource does not exist.
     pub(super) fn page(&self, state: &State) -> Option<Page> {
-        let (namespace, name) = match &self.source {
+        let (namespace, name) = match self {
             Source::Configuration(page) => return Some(page.clone()),
             Source::Resource { namespace, name } => (namespace, name),
         };
@@ -179,7 +220,7 @@ impl StatusPageFile {
             }
             None => checked_services(spec, problems),
         };
-        StatusPageConfig { listen: self.listen.0, source }
+        StatusPageConfig { listen: self.listen.0, source: Arc::new(source) }
     }
 }
 
@@ -290,6 +331,17 @@ mod tests {
     }
 
     #[test]
+    fn flag_names_one_page_and_one_address() {
+        let resource = |text: &str| text.parse().ok().map(|flag: StatusPageFlag| flag.resource);
+
+        assert_eq!(resource("public=0.0.0.0:1").as_deref(), Some("default/public"));
+        assert_eq!(resource("shop/a=[::1]:1").as_deref(), Some("shop/a"));
+        for text in ["public", "=0.0.0.0:1", "*=0.0.0.0:1", "a/b/c=0.0.0.0:1", "a=0.0.0.0:0"] {
+            assert_eq!(resource(text), None, "{text}");
+        }
+    }
+
+    #[test]
     fn mistakes_in_a_resource_are_reported() {
         let service = "{name: A, probes: [web]}";
         for (spec, part) in [
@@ -319,10 +371,10 @@ mod tests {
 
         assert_eq!(problems[0].path, "spec.services[0].probes[0]");
         assert_eq!(problems[0].message, "no Probe \"web\" is defined");
-        let served = checked("resource: shop/public").0.page(&state).expect("a page");
+        let served = checked("resource: shop/public").0.source.page(&state).expect("a page");
         assert_eq!(served.service_of("shop", "web"), Some("A"));
         assert_eq!(served.service_of("shop", ""), Some("Shop"));
         assert_eq!(served.service_of("other", ""), None);
-        assert!(checked("resource: other/public").0.page(&state).is_none());
+        assert!(checked("resource: other/public").0.source.page(&state).is_none());
     }
 }

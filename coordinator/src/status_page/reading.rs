@@ -20,7 +20,7 @@ use probity_proto::times::MINUTE_US;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
-use super::config::{Page, StatusPageConfig, probes};
+use super::config::{Page, Source, StatusPageConfig, probes};
 use super::days;
 
 /// Maximum number of news items on the public status page. A news item is an update that a person
@@ -42,12 +42,11 @@ pub(crate) struct Reading {
 /// exist.
 pub(crate) async fn read(
     node: &Node,
-    config: &Arc<StatusPageConfig>,
+    source: Arc<Source>,
     is_live: bool,
 ) -> Result<Option<Reading>, ProposeError> {
-    let config = config.clone();
     let look = move |state: &State, _: &Live<'_>| {
-        config.page(state).map(|page| (state.now(), all_news(state, &page), Arc::new(page)))
+        source.page(state).map(|page| (state.now(), all_news(state, &page), Arc::new(page)))
     };
     let Some((now_us, news, page)) = node.query(look).await? else { return Ok(None) };
     // The leader has checked the name. The page also names the zone that it really uses.
@@ -229,7 +228,7 @@ pub(crate) async fn editor(
     episode: EpisodeRecord,
 ) -> Result<Option<NewsEditor>, ProposeError> {
     let look = move |state: &State, _: &Live<'_>| {
-        let page = config?.page(state)?;
+        let page = config?.source.page(state)?;
         let incident = incidents::of_episode(state, &episode);
         let is_resolved = !goes_on(state, &incident);
         let own = incident.own().filter(|other| other.namespace == episode.namespace);
@@ -257,7 +256,9 @@ pub(crate) async fn desks(
     config: Option<Arc<StatusPageConfig>>,
 ) -> Result<Vec<NewsDesk>, ProposeError> {
     let look = move |state: &State, _: &Live<'_>| {
-        let Some(page) = config.and_then(|config| config.page(state)) else { return Vec::new() };
+        let Some(page) = config.and_then(|config| config.source.page(state)) else {
+            return Vec::new();
+        };
         let namespaces: BTreeSet<_> =
             page.0.services.iter().flat_map(probes).map(|(namespace, _)| namespace).collect();
         namespaces.into_iter().map(|namespace| desk(state, &page, namespace)).collect()

@@ -14,8 +14,9 @@ use tonic::Status;
 
 use super::change_route::{Author, Change, Post, on_leader, route};
 use super::shared::Shared;
+use crate::drafts::mail::{self, Mail};
 
-pub(super) fn all() -> [Post; 7] {
+pub(super) fn all() -> [Post; 8] {
     [
         route::<MaintenanceStart>(
             "/api/v1/maintenance-starts",
@@ -27,6 +28,7 @@ pub(super) fn all() -> [Post; 7] {
             "Delete a planned maintenance",
         ),
         route::<ReceiverAddition>("/api/v1/receiver-additions", "Add a receiver from its URL"),
+        route::<Mail>("/api/v1/mail-additions", "Add an e-mail receiver"),
         route::<ReceiverRemoval>("/api/v1/receiver-removals", "Delete a receiver of the web pages"),
         route::<SilenceEnd>("/api/v1/silence-ends", "End a silence"),
         route::<ReceiverTest>("/api/v1/receiver-tests", "Send a test notification"),
@@ -112,6 +114,22 @@ impl Change for ReceiverAddition {
             answer.warning = Some(format!("Added {name} and its route, but it lacks its secret."));
         }
         Ok(answer)
+    }
+}
+
+impl Change for Mail {
+    const METHOD: &str = ReceiverAddition::METHOD;
+    const EXAMPLE: (&str, &str) = (
+        "receiver",
+        r#"{"namespace": "shop", "server": "HOST", "tls": "starttls", "from": "A", "to": "B"}"#,
+    );
+    const TIMEOUT: Duration = ReceiverAddition::TIMEOUT;
+
+    async fn make(self, on: &Shared, by: Author) -> Result<Changed, Status> {
+        let url = self.encode();
+        let Mail { namespace, name, .. } = self;
+        let format = mail::FORMAT.to_owned();
+        ReceiverAddition { namespace, url, format, name }.make(on, by).await
     }
 }
 

@@ -29,7 +29,7 @@ use tower_http::limit::RequestBodyLimitLayer;
 use super::change_route::{Author, Change, Post, on_leader, route};
 use super::errors::error;
 use super::shared::Shared;
-use super::{alerting_changes, probe_changes};
+use super::{alerting_changes, probe_changes, secret_changes, status_pages};
 use crate::status_page;
 
 pub(super) const ANNOTATIONS: &str = "/api/v1/annotations";
@@ -51,7 +51,8 @@ pub(super) fn all() -> impl Iterator<Item = Post> {
         route::<NewInvitation>("/api/v1/invitations", "Invite a prober"),
         route::<NewNews>("/api/v1/news", "Publish news on the status page"),
     ];
-    own.into_iter().chain(alerting_changes::all()).chain(probe_changes::all())
+    let of_probes = probe_changes::all().into_iter().chain(secret_changes::all());
+    own.into_iter().chain(alerting_changes::all()).chain(of_probes).chain(status_pages::changes())
 }
 
 /// `additional` is a route that only this coordinator has.

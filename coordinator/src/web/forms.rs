@@ -29,10 +29,12 @@ const CHOICES_MAX: usize = 200;
 pub(super) fn router() -> Router<Shared> {
     Router::new()
         .route("/probes/new", get(new_probe))
+        .route("/probes/new-job", get(new_job))
         .route("/probes/{namespace}/{name}/edit", get(edit_probe))
         .route("/alerting", get(alerting))
         .route("/alerting/maintenance", get(new_maintenance))
         .route("/alerting/receiver", get(new_receiver))
+        .route("/alerting/email", get(new_mail))
         .route("/fleet/invite", get(new_invitation))
         .route("/incidents/news", get(news))
 }
@@ -40,9 +42,9 @@ pub(super) fn router() -> Router<Shared> {
 /// The query parameters: a filter, or the first values of a form.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-struct Asked {
+pub(super) struct Asked {
     q: String,
-    namespace: String,
+    pub(super) namespace: String,
     probe: String,
 }
 
@@ -74,6 +76,16 @@ pub(super) async fn choices(
 page!(new_probe(reader, Query(asked) => Query<Asked>) {
     let choices = choices(&reader, &reader.site.may.edit, asked.namespace).await?;
     Ok(probity_pages::new_probe(&reader.site, &choices))
+});
+
+page!(new_job(reader, Query(asked) => Query<Asked>) {
+    let choices = choices(&reader, &reader.site.may.edit, asked.namespace).await?;
+    Ok(probity_pages::new_job(&reader.site, &choices))
+});
+
+page!(new_mail(reader, Query(asked) => Query<Asked>) {
+    let choices = choices(&reader, &reader.site.may.edit, asked.namespace).await?;
+    Ok(probity_pages::new_mail(&reader.site, &choices))
 });
 
 page!(new_maintenance(reader, Query(asked) => Query<Asked>) {

@@ -29,8 +29,8 @@ pub(super) fn router() -> Router<Shared> {
 /// The query parameters in the URL of a list.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-struct Filter {
-    q: String,
+pub(super) struct Filter {
+    pub(super) q: String,
     page: usize,
 }
 

@@ -41,7 +41,9 @@ mod reader;
 mod readiness;
 mod recordings;
 mod resources;
+mod secret_changes;
 mod shared;
+mod status_pages;
 mod sub_path;
 mod surveys;
 mod tunnel;
@@ -121,6 +123,7 @@ pub(crate) fn router(
         .merge(lists::router())
         .merge(uptime::router())
         .merge(forms::router())
+        .merge(status_pages::router())
         .route_layer(middleware::from_fn_with_state(shared.clone(), live::deliver))
         .route("/metrics", get(prometheus))
         .route("/api/v1/{*path}", get(api))
@@ -128,6 +131,7 @@ pub(crate) fn router(
         .route(changes::ANNOTATIONS, get(api))
         .route(changes::SILENCES, get(api))
         .route(changes::DRILLS, get(api))
+        .fallback(unknown_address)
         .layer(middleware::from_fn_with_state(shared.clone(), admit))
         // `/healthz` and `/readyz` need no credential. They reveal only that a coordinator is here,
         // and whether it is ready.
@@ -207,6 +211,19 @@ async fn admit(
     );
     request.extensions_mut().insert(viewer);
     next.run(request).await
+}
+
+async fn unknown_address(
+    State(shared): State<Shared>,
+    Extension(viewer): Extension<Viewer>,
+) -> Response {
+    match reader::Reader::begin(shared, viewer).await {
+        Ok(reader) => {
+            let page = probity_pages::unknown_address(&reader.site);
+            (StatusCode::NOT_FOUND, reader.answer(Ok(page))).into_response()
+        }
+        Err(response) => response,
+    }
 }
 
 async fn api(

@@ -18,6 +18,7 @@ use super::change_route::{Author, Change, Post, on_leader, route};
 use super::reader::is_one_host;
 use super::shared::Shared;
 use crate::drafts;
+use crate::drafts::access::without_denials;
 
 pub(super) fn all() -> [Post; 7] {
     [
@@ -29,6 +30,19 @@ pub(super) fn all() -> [Post; 7] {
         route::<ProbeEdit>("/api/v1/probe-edits", "Save a probe of the web pages"),
         route::<ProbeDeletion>("/api/v1/probe-deletions", "Delete a probe of the web pages"),
     ]
+}
+
+/// Where a note for the command line begins to advise flags or YAML, and what a user of the forms
+/// does instead.
+const ADVICE: [(&str, &str); 3] = [
+    (", repeat `probity add` with -u ", ", enter a token or a password under “Credentials”."),
+    (" as PEM into ", " under “Private certificate authority”."),
+    ("; apply a Receiver and a Route ", ". Add a receiver under “Alerting”."),
+];
+
+fn for_browser(note: &str) -> String {
+    let replace = |(start, own): (&str, &str)| Some(format!("{}{own}", note.split_once(start)?.0));
+    ADVICE.into_iter().find_map(replace).unwrap_or_else(|| note.to_owned())
 }
 
 impl Change for TargetLook {
@@ -44,7 +58,7 @@ impl Change for TargetLook {
         let lines = proposed.definition.split_inclusive('\n');
         let definition = lines.skip_while(|line| line.starts_with('#')).collect();
         let draft = ProbeDraft { definition, ..ProbeDraft::default() }.make(on, by).await?;
-        let notes = proposed.note.lines().map(|line| printable(line).into_owned()).collect();
+        let notes = proposed.note.lines().map(|line| for_browser(&printable(line))).collect();
         let message = Some(printable(&proposed.summary).into_owned());
         Ok(Changed { message, notes, ..draft })
     }
@@ -68,8 +82,19 @@ impl Change for ProbeTrial {
     const TIMEOUT: Duration = Duration::from_secs(60);
 
     async fn make(self, on: &Shared, by: Author) -> Result<Changed, Status> {
-        let asked = TryProbeRequest { namespace: self.namespace, definition: self.definition };
-        describe_trial(on, on_leader!(on.try_probe(asked, by)).await?).await
+        let ProbeTrial { namespace, definition } = self;
+        let typed = definition.clone();
+        let strict = on.operator.parsing.run(&by.0.caller.name, move || without_denials(&typed));
+        let strict = strict.await.map_err(Status::internal)?;
+        let accepts_denial = strict.is_some();
+        let asked = TryProbeRequest { namespace, definition: strict.unwrap_or(definition) };
+        let mut answer = describe_trial(on, on_leader!(on.try_probe(asked, by)).await?).await?;
+        if accepts_denial {
+            let advice = "Remove 401 and 403 from the status codes, or the saved probe counts a \
+                          rejected credential as good.";
+            answer.notes.push(advice.to_owned());
+        }
+        Ok(answer)
     }
 }
 
@@ -124,7 +149,7 @@ impl Change for ProbeEdit {
             message: Some(format!("Saved {}.", key.name)),
             page: Some(on.sub_path.join(&format!("/probes/{}/{}", key.namespace, key.name))),
             name: Some(key.name),
-            notes: reply.notes,
+            notes: reply.notes.iter().map(|note| for_browser(note)).collect(),
             ..Changed::default()
         })
     }

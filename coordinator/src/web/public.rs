@@ -11,11 +11,11 @@ use std::time::Duration;
 use axum::Router;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, Uri, header};
-use axum::response::{IntoResponse, Response};
+use axum::response::{Html, IntoResponse, Response};
 use axum::routing::get;
 use percent_encoding::percent_decode_str;
 use probity_coordinator_node::Node;
-use probity_pages::public::{badges, status_feed, status_page};
+use probity_pages::public::{badges, status_feed, status_page, unknown_public_address};
 use probity_server::connections::Connections;
 use probity_server::descriptors::{self, ConnectionLimits};
 use probity_server::{listen, web};
@@ -85,13 +85,19 @@ pub(crate) async fn serve(
     let outsiders = (descriptors::limit() / DESCRIPTORS_PART).clamp(1, CONNECTIONS_MAX) as usize;
     let limits = ConnectionLimits { outsiders, known: 0, each_name: 0, members: 0 };
     let incoming = listen::incoming(listener, None, Connections::new(limits), stop.clone());
-    let mut router = assets::router();
+    let mut router = assets::router().fallback(unknown_address);
     for path in ["/", "/feed.atom", "/status.json", "/badge.svg", "/badges/{*name}"] {
         router = router.route(path, get(answer));
     }
     let public =
         Arc::new(Public { node, config, files: Memo::default(), age: watch::Sender::new(AGE_MIN) });
     web::serve(incoming, Router::with_state(router, public), stop).await;
+}
+
+async fn unknown_address() -> impl IntoResponse {
+    let policy = format!("{CONTENT_POLICY}; img-src data:; frame-ancestors 'none'");
+    let page = Html(unknown_public_address(&ASSETS[0]));
+    (StatusCode::NOT_FOUND, [(header::CONTENT_SECURITY_POLICY, policy)], page)
 }
 
 async fn answer(State(public): State<Arc<Public>>, request: HeaderMap, uri: Uri) -> Response {
@@ -138,7 +144,7 @@ impl Public {
         let is_live = is_live(&self.node).await;
         let began = Instant::now();
         let Reading { status, zone, frame_origins, cors_origins } =
-            status_page::read(&self.node, &self.config, is_live).await.ok()??;
+            status_page::read(&self.node, self.config.source.clone(), is_live).await.ok()??;
         self.age.send_replace((began.elapsed() * REST_FACTOR).clamp(AGE_MIN, AGE_MAX));
         // Use a relative address, which also works if a proxy serves the page below a path prefix.
         let style = ASSETS[0].trim_start_matches('/');

@@ -5,6 +5,7 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get};
 use axum::{Extension, Router};
+use jiff::tz::TimeZone;
 use probity_api::UptimeReport;
 use probity_coordinator_api::slos::compliance::parse_month;
 use probity_coordinator_api::{self as api, Scope, UptimeQuery};
@@ -33,7 +34,12 @@ struct Form {
     time_zone: String,
 }
 
-page!(report(reader, Query(form) => Query<Form>) {
+page!(report(reader, Query(mut form) => Query<Form>) {
+    // The report's own default is the last month, which is empty for a new user.
+    if form.month.is_empty() {
+        let zone = TimeZone::get(&form.time_zone).unwrap_or(TimeZone::UTC);
+        form.month = reader.site.as_of.time.to_zoned(zone).strftime("%Y-%m").to_string();
+    }
     let report = read(&reader.shared, &reader.scope, &form).await?;
     Ok(probity_pages::uptime_report(&reader.site, &report, &form.namespace))
 });

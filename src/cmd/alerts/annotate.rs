@@ -26,8 +26,8 @@ pub(crate) async fn annotate(api: &mut Api, args: AnnotateArgs, format: Format) 
     let value = json!({"name": reply.name, "namespace": reply.namespace});
     print_result(format, &value, || {
         vec![format!(
-            "annotation {} added to namespace {}; alerts of the next 30 min mention it",
-            reply.name, reply.namespace
+            "annotation added to namespace {}; alerts of the next 30 min mention it",
+            reply.namespace
         )]
     });
     Ok(ExitCode::SUCCESS)

@@ -12,7 +12,9 @@ use crate::client::api::{Api, encode, has_more, items, parse};
 use crate::client::kind::Kind;
 use crate::client::lookup;
 use crate::client::names::Query;
-use crate::render::output::{Line, OUTPUT_CLOSED, json_line, print_err, print_json, print_lines, print_yaml};
+use crate::render::output::{
+    Line, OUTPUT_CLOSED, json_line, print_err, print_json, print_lines, print_yaml,
+};
 use crate::render::tables::{Extras, layout};
 use crate::{Fail, Outcome};
 

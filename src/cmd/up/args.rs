@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::Args;
+use probity_coordinator::status_page::StatusPageFlag;
 use probity_rpc::config::{HostPort, WebUrl, listen_address};
 
 use crate::cmd::chaos::{fault_args, proxy_args};
@@ -82,6 +83,10 @@ pub(crate) struct UpArgs {
     /// that port to other hosts, and turns on --login
     #[arg(long, value_name = "HOST:PORT", value_parser = host_port)]
     pub(crate) advertise: Option<HostPort>,
+    /// Publish this StatusPage on this address, without a login, such as public=0.0.0.0:7610. The
+    /// page can be created later. The key statusPage of --config takes precedence
+    #[arg(long, value_name = "NAME=ADDR")]
+    pub(crate) status_page: Option<StatusPageFlag>,
     /// Require a token or a certificate, from now on. Creates a certificate authority in the data
     /// directory
     #[arg(long)]

@@ -11,6 +11,7 @@ use super::{certificates, old_demo};
 use crate::Fail;
 use crate::args::UpArgs;
 use crate::cmd::servers::server;
+use crate::render::output::print_err;
 
 /// How long the probers of `probity up` may keep good outcomes. Each report costs a sync.
 const FLUSH_INTERVAL: Duration = Duration::from_secs(5);
@@ -28,6 +29,15 @@ pub(super) fn read_config(args: &UpArgs) -> Result<UpFile, Fail> {
         login: args.login,
     };
     let mut file = UpFile::read(args.config.as_deref(), flags).map_err(Fail::misuse)?;
+    match &args.status_page {
+        Some(_) if file.has_status_page() => {
+            print_err!("warning: --status-page has no effect, because --config sets statusPage");
+        }
+        Some(flag) => {
+            file.publish(flag).map_err(|e| Fail::misuse(format!("--status-page: {e}")))?
+        }
+        None => {}
+    }
     if args.demo {
         old_demo::keep_apart(&mut file);
     }

@@ -155,5 +155,5 @@ fn alert_links_to_a_page_that_says_the_same_and_names_the_change() {
     let title = "<title>door is failing – Probity</title>";
     assert!(html.starts_with("HTTP/1.1 200") && html.contains(title), "{html}");
     assert!(html.contains("door v2 &lt;b&gt;was&lt;/b&gt; deployed"), "{html}");
-    assert!(html.contains("hook was notified at "), "{html}");
+    assert!(html.contains("hook: delivered at "), "{html}");
 }

@@ -52,7 +52,9 @@ fn has_route(system: &System, site: Site, method: &str, route: &str) -> bool {
     let body = if method == "POST" { "x" } else { "" };
     let (status, answer) = system.request(site, method, &path.join("/"), body);
     match status {
-        // The router answers without a body. The read API has one route for all of its paths.
+        // The router has one page for unknown addresses, or answers without a body. The read API
+        // has one route for all of its paths.
+        404 if answer.contains("No page has this address") => false,
         404 => !answer.is_empty() && !route.starts_with("/api/"),
         405 => false,
         _ => true,

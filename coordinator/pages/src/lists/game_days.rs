@@ -60,9 +60,7 @@ pub fn gamedays(
     let tone = if failed.is_empty() { Tone::Fine } else { Tone::Finding };
     let mut head = Head::new(Section::GameDays, tone, "game days", answer);
     if days.items.is_empty() {
-        head.more = html! {
-            "Find out whether somebody would be notified: " code { "probity gameday run SCENARIO" }
-        };
+        head.more = html! { "A game day injects real faults, and measures whether you are paged." };
     }
     let mut sections =
         [("Running", running), ("Latest failures", failed), ("Past game days", others)];
@@ -76,6 +74,7 @@ pub fn gamedays(
     let tested = tests(scenarios, words);
     let [current @ .., ended] = &sections;
     let main = html! {
+        @if scenarios.items.is_empty() && days.items.is_empty() { (without_scenarios()) }
         (scenario_forms(&site.may, scenarios, words))
         (filter("game days", words, sections.iter().map(|(_, days)| days.len()).sum()))
         @for (title, days) in current { (COLUMNS.section(title, days, |d| row(d, site.now()))) }
@@ -83,6 +82,16 @@ pub fn gamedays(
         (COLUMNS.section(ended.0, &ended.1, |d| row(d, site.now())))
     };
     document(site, &head, &main)
+}
+
+fn without_scenarios() -> Markup {
+    html! {
+        p.act { a.btn.main href="/drills" { "Try a drill first" } }
+        p.note {
+            "A drill only simulates failures. A game day needs a scenario: "
+            code { "probity explain scenario" }
+        }
+    }
 }
 
 fn row(day: &Object<GameDay>, now: Now<'_>) -> Markup {

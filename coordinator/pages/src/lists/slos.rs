@@ -42,8 +42,8 @@ pub fn slos(site: &Site, slos: &List<Slo>, alerts: &List<Alert>, words: &str) ->
     let mut head = Head::new(Section::Slos, tone, "SLOs", sentence(&all));
     if all.is_empty() {
         head.more = html! {
-            "An SLO limits how much may fail, and alerts you before it is broken: "
-            code { "probity explain slo" }
+            "An SLO limits how much may fail, and alerts you before it is broken. "
+            "To set one, fill in the field “SLO” of a new or an existing probe."
         };
     } else {
         head.actions = html! { p.act { a.btn href="/slos/report" { "View past periods" } } };
@@ -59,6 +59,12 @@ pub fn slos(site: &Site, slos: &List<Slo>, alerts: &List<Alert>, words: &str) ->
         (Mark::Up, "Budget left"),
     ];
     let main = html! {
+        @if slos.items.is_empty() {
+            @if !site.may.edit.is_empty() {
+                p.act { a.btn.main href="/probes/new" { "Add probe with SLO" } }
+            }
+            p.note { "For an SLO on metrics: " code { "probity explain slo" } }
+        }
         (filter("SLOs", words, all.len()))
         @for (wanted, title) in sections {
             @let of_state = all.iter().filter(|(state, _)| *state == wanted);

@@ -29,7 +29,7 @@ pub(super) fn schedule(probe: &Probe, now: Now<'_>) -> Markup {
     }
 }
 
-/// The section "Reports": the newest ones, and when the next one is due.
+/// The newest reports, and when the next one is due.
 pub(crate) fn reports(probe: &Probe, now: Now<'_>) -> Markup {
     let push = probe.push.clone().unwrap_or_default();
     let times = [
@@ -39,7 +39,6 @@ pub(crate) fn reports(probe: &Probe, now: Now<'_>) -> Markup {
         ("Late after", push.late_at),
     ];
     html! {
-        h2 { "Reports" }
         @for voter in probe.checks().iter().flat_map(|check| &check.probers) { (ticks(voter)) }
         dl.facts {
             @for (name, at) in times {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use jiff::Timestamp;
 use maud::{Markup, html};
 use probity_api::{Check, HealthReason, HealthState, Probe};
 
@@ -32,13 +33,17 @@ pub fn shown_targets(probe: &Probe) -> Vec<&Check> {
     checks
 }
 
-/// Says when the certificate of a target ends: the earliest of those that its probers saw last.
-pub(super) fn certificate(check: &Check, now: Now<'_>) -> Option<Markup> {
+/// When the certificate of a target ends: the earliest of those that its probers saw last.
+pub(super) fn certificate_end(check: &Check) -> Option<Timestamp> {
     let seen = check
         .probers
         .iter()
         .filter_map(|voter| voter.details.iter().rev().find_map(|run| run.certificate_expires_at));
-    let end = seen.min()?;
+    seen.min()
+}
+
+fn certificate(check: &Check, now: Now<'_>) -> Option<Markup> {
+    let end = certificate_end(check)?;
     let date = now.format(end, "%-d\u{a0}%b\u{a0}%Y");
     Some(html! { @if end > now.at { "valid until " (date) } @else { b { "expired on " (date) } } })
 }

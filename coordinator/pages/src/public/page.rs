@@ -8,7 +8,7 @@ use super::incidents::{Incident, incidents};
 use super::model::{Day, News, PublicStatus, Service, ServiceState};
 use super::news_text::with_links;
 use crate::downtime::Downtime;
-use crate::shell::{Tone, skeleton};
+use crate::shell::{NO_PAGE, Tone, skeleton};
 use crate::times::{Now, Zone, date, moment};
 use crate::words::{names, percent, text};
 
@@ -19,7 +19,6 @@ const ENTRIES_MAX: usize = 20;
 pub fn status_page(status: &PublicStatus, zone: &Zone, style: &str) -> String {
     let now = Now { at: status.as_of, zone };
     let (tone, sentence) = answer(status);
-    let current: Vec<_> = status.news.iter().filter(|news| news.is_current).collect();
     let head = html! {
         link rel="stylesheet" href=(style);
         link rel="alternate" type="application/atom+xml" href="feed.atom" title="Status updates";
@@ -49,28 +48,11 @@ pub fn status_page(status: &PublicStatus, zone: &Zone, style: &str) -> String {
                     }
                 }
                 h1 { (sentence) }
-                @if current.iter().any(|news| news.until.is_none()) {
+                @if status.news.iter().any(|news| news.is_current && news.until.is_none()) {
                     p.more { "We are working on it." }
                 }
             }
-            main {
-                @if !current.is_empty() {
-                    section.first aria-label="Status updates" {
-                        ol.news {
-                            @for news in current {
-                                li {
-                                    (moment(news.at, now))
-                                    (entry(&headline(status, news), &news.text))
-                                }
-                            }
-                        }
-                    }
-                }
-                (sections(&status.services))
-                (ongoing_incidents(status, now))
-                (planned(status, now))
-                (past_incidents(status, now))
-            }
+            main { (content(status, now)) }
             footer {
                 span { "Times in " (zone.name()) ". This page refreshes every minute." }
                 a href="feed.atom" { "Feed" }
@@ -82,7 +64,38 @@ pub fn status_page(status: &PublicStatus, zone: &Zone, style: &str) -> String {
     skeleton(&title, tone, &head, &body)
 }
 
-fn answer(status: &PublicStatus) -> (Tone, String) {
+/// The page for any other address of the public port.
+pub fn unknown_public_address(style: &str) -> String {
+    let body = html! {
+        body.ok.public {
+            header { h1 { (NO_PAGE) } }
+            main { p { a.btn href="/" { "Show the status" } } }
+        }
+    };
+    skeleton("Not found", Tone::Fine, &html! { link rel="stylesheet" href=(style); }, &body)
+}
+
+/// The part of the page below its headline.
+pub(super) fn content(status: &PublicStatus, now: Now<'_>) -> Markup {
+    let current: Vec<_> = status.news.iter().filter(|news| news.is_current).collect();
+    html! {
+        @if !current.is_empty() {
+            section.first aria-label="Status updates" {
+                ol.news {
+                    @for news in current {
+                        li { (moment(news.at, now)) (entry(&headline(status, news), &news.text)) }
+                    }
+                }
+            }
+        }
+        (sections(&status.services))
+        (ongoing_incidents(status, now))
+        (planned(status, now))
+        (past_incidents(status, now))
+    }
+}
+
+pub(super) fn answer(status: &PublicStatus) -> (Tone, String) {
     let worst = status.services.iter().map(|service| service.state).max().unwrap_or_default();
     let services: Vec<_> = status.services.iter().filter(|s| s.state == worst).collect();
     let who = names(services.iter().map(|service| service.name.as_str()));

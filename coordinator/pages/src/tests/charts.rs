@@ -14,7 +14,7 @@ pub(super) fn assert_has(page: &str, parts: &[&str]) {
 }
 
 #[test]
-fn probe_shows_its_uptime_its_events_and_the_details_of_bad_runs() {
+fn probe_shows_three_figures_and_the_details_of_bad_runs() {
     let view = ProbePage {
         probe: of(samples::probe("checkout", "down")),
         around: samples::around("v2"),
@@ -24,9 +24,8 @@ fn probe_shows_its_uptime_its_events_and_the_details_of_bad_runs() {
     };
     let expected = [
         "<b>96 %</b><small>down about 8 min, data of 3 h 20 min",
-        "class=\"band maintenance\" x=\"62.50%\" width=\"15.6",
-        "class=\"band gameday\" x=\"31.25%\" width=\"3.1",
-        "<b data-values=\"20 ms||30 ms|40 ms\">40 ms</b> p50",
+        "<dt>Latency</dt>",
+        "<dt>Certificate</dt>",
         "16 Feb 2027",
         "<div>1 10.0.0.1 2ms</div><div>2 *</div>",
         "href=\"https://traces.example.com/4bf9\"",
@@ -47,7 +46,7 @@ fn incident_offers_the_rollback_of_the_last_deploy_before_it_and_then_the_steps(
         "<ol class=\"do\"><li><b>If this change is the cause, roll back.</b> V2, 20 s before the",
         "<code>undo a &amp; b</code>",
         "</pre></li><li>Look at <code>v2</code></li><li>Call anna</li><li>Run <code>describe<",
-        "69 % of the budget so far.",
+        "<dt>Budget impact</dt><dd><b>69 %</b>",
     ];
     assert_has(&page, &expected);
 }

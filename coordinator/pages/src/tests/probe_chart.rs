@@ -44,7 +44,7 @@ fn number(tag: &str, name: &str) -> f64 {
 /// The start and the end of each shape of a class in the main chart, in seconds after 03:00.
 fn drawn(view: &ProbePage, class: &str) -> Vec<[f64; 2]> {
     let page = probe(&site(), view);
-    let (chart, _) = page.split_once("id=\"failure\"").expect("a section");
+    let (chart, _) = page.split_once("id=\"history\"").expect("a section");
     let [from, to] = ["data-from", "data-to"].map(|name| number(chart, name));
     let time = |x: f64| from + x / 100.0 * (to - from) - at("03:00:00").as_second() as f64;
     let start = format!("<rect class=\"{class}\"");

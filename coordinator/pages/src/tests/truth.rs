@@ -168,7 +168,7 @@ fn time_of_the_first_delivery_does_not_move() {
     let text = words(&incident(&site(), &samples::page_of(&whole)));
 
     assert_eq!(text.matches("oncall").count(), 1, "{text}");
-    assert!(text.contains("oncall was notified at 03:05."), "{text}");
+    assert!(text.contains("oncall: delivered at 03:05."), "{text}");
 }
 
 #[test]
@@ -278,7 +278,7 @@ fn delivery_about_an_earlier_outage_is_not_shown_for_a_new_incident() {
 
     let text = words(&incident(&site(), &samples::page_of(&whole)));
 
-    assert!(text.contains("oncall was notified at 03:05.") && !text.contains("02:40"), "{text}");
+    assert!(text.contains("oncall: delivered at 03:05.") && !text.contains("02:40"), "{text}");
 }
 
 #[test]

@@ -6,9 +6,10 @@ use std::collections::BTreeSet;
 use super::{imports, texts};
 
 /// All modules, the highest first.
-const COORDINATOR: &str = "lib fuzz start web grpc secret_uses drafts game_days leader members \
-    notify fleet push config auth secrets pods status_page backups stored_resources member_group \
-    calendar egress parsing http_tls limited_reads revocation_text";
+const COORDINATOR: &str = "lib fuzz start web grpc secret_uses drafts form_secrets game_days \
+    leader members notify fleet push config auth secrets pods status_page backups \
+    stored_resources member_group calendar egress parsing http_tls limited_reads \
+    revocation_text";
 /// All modules, the highest first.
 const PROBER: &str = "lib fuzz driver runs config oneshot blackbox copies second_look selfcheck \
     kinds telemetry net run tls secrets connection store error failure cache";

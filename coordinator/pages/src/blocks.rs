@@ -1,0 +1,13 @@
+//! The blocks that keep a page short: large figures for what matters most, and folds for details.
+
+use maud::{Markup, html};
+
+/// The content of an entry in `dl.figures`: a large value, with its name above and a note below.
+pub(crate) fn figure(name: &str, value: &Markup, note: &Markup) -> Markup {
+    html! { dt { (name) } dd { b { (value) } small { (note) } } }
+}
+
+/// A part that the reader opens on demand. Live updates know it by its title.
+pub(crate) fn fold(title: &str, content: &Markup) -> Markup {
+    html! { details.fold { summary { (title) } (content) } }
+}

@@ -1,0 +1,202 @@
+//! Writes what a probe needs to reach a protected target into its document: a token or a password,
+//! and a private certificate authority.
+//!
+//! A credential becomes a secret whose `.allow` file has the route of the finished probe. So the
+//! editor sends these fields only together with a trial or a save, and never gets them back.
+
+use probity_proto::secret_refs::is_credential_name;
+use probity_proto::secret_uses::{Destinations, SecretUses};
+use probity_proto::text::json_safe;
+use probity_proto::v1::Resource;
+use probity_proto::v1::resource::Spec;
+use probity_proto::{ResourceKind, lower};
+use schemars::JsonSchema;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tonic::Status;
+
+use super::parse;
+use super::settings::{self, HEADERS, STATUS, get, lacks, list, set, trust_path};
+use super::yaml;
+use crate::form_secrets::{self, NewSecret};
+
+/// The statuses with which a server rejects a credential.
+const DENIALS: [u32; 2] = [401, 403];
+
+/// What a probe needs to reach its target. An empty field keeps what the definition has.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub(crate) struct ProbeAccess {
+    /// A token, or the password of `username`. It is stored as a secret.
+    secret: String,
+    /// The user for basic authentication.
+    username: String,
+    /// The header for a token, such as `X-Api-Key`. Default: a bearer token in `Authorization`.
+    header: String,
+    /// Additional certificate authorities, in PEM.
+    ca: String,
+}
+
+/// A definition that has the fields of [`ProbeAccess`].
+pub(crate) struct Protected {
+    pub(crate) definition: String,
+    pub(crate) probe: Resource,
+    pub(crate) secret: Option<NewSecret>,
+}
+
+pub(crate) fn write(
+    namespace: &str,
+    definition: &str,
+    access: ProbeAccess,
+) -> Result<Protected, Status> {
+    let mut document = parse::probe(definition)?;
+    let name = form_secrets::new_name();
+    if !access.ca.trim().is_empty() {
+        write_authority(&mut document["spec"], access.ca.trim())?;
+    }
+    let has_credential = [&access.secret, &access.username, &access.header]
+        .iter()
+        .any(|field| !field.trim().is_empty());
+    if has_credential {
+        settings::read(&document).headers.ok_or_else(|| lacks("for a token or a password"))?;
+        write_credential(&mut document["spec"], &access, &name)?;
+    }
+    let document = parse::probe(&json_safe(&document.to_string()))?;
+    let definition = yaml::rewrite(definition, &document);
+    let probe = parse::one(ResourceKind::Probe, namespace, &definition)?;
+    if !has_credential {
+        return Ok(Protected { definition, probe, secret: None });
+    }
+    let to = destinations(&probe, &name)?;
+    // A pasted token often has spaces around it, but those of a password can be meant.
+    let value =
+        if access.username.trim().is_empty() { access.secret.trim() } else { &access.secret };
+    let secret = NewSecret::new(name, value.to_owned(), namespace, &to);
+    Ok(Protected { definition, probe, secret: Some(secret) })
+}
+
+fn write_authority(spec: &mut Value, pem: &str) -> Result<(), Status> {
+    if pem.contains("PRIVATE KEY") {
+        let why = "every viewer could read this private key: paste only the CA's certificate";
+        return Err(Status::invalid_argument(why));
+    }
+    let mut path = trust_path(spec).ok_or_else(|| lacks("ca"))?;
+    path.pop();
+    path.push("ca");
+    set(spec, &path, Some(json!(format!("{pem}\n"))));
+    Ok(())
+}
+
+fn write_credential(spec: &mut Value, access: &ProbeAccess, name: &str) -> Result<(), Status> {
+    const AUTH: &[&str] = &["http", "auth"];
+    if access.secret.trim().is_empty() {
+        return Err(Status::invalid_argument("enter the token or the password too"));
+    }
+    let secret = json!({"secretRef": name});
+    match (access.username.trim(), access.header.trim()) {
+        ("", "") => set(spec, AUTH, Some(json!({"bearer": secret}))),
+        ("", header) => set(spec, &[HEADERS, &[header]].concat(), Some(secret)),
+        (username, "") => {
+            set(spec, AUTH, Some(json!({"basic": {"username": username, "password": secret}})));
+        }
+        _ => return Err(Status::invalid_argument("enter a user name or a header, but not both")),
+    }
+    // The proposal accepts a denial only because it had no credential.
+    remove_denials(spec);
+    Ok(())
+}
+
+/// Removes 401 and 403 from the accepted statuses, unless the probe expects nothing else. Returns
+/// whether it has removed one.
+fn remove_denials(spec: &mut Value) -> bool {
+    let mut codes = list(spec, STATUS).to_vec();
+    codes.retain(|code| !DENIALS.iter().any(|denial| code == denial));
+    if codes.is_empty() || codes.len() == list(spec, STATUS).len() {
+        return false;
+    }
+    set(spec, STATUS, Some(codes.into()));
+    true
+}
+
+/// Where the probe sends the secret `name`. The `.allow` file permits only that.
+fn destinations(probe: &Resource, name: &str) -> Result<Destinations, Status> {
+    let unknown = || {
+        let why = "the hosts of this probe are not known in advance: create a secret with an \
+                   .allow file, and refer to it in the YAML";
+        Status::invalid_argument(why)
+    };
+    let Some(Spec::Probe(spec)) = &probe.spec else { return Err(unknown()) };
+    let mut to = Destinations::default();
+    for target in &spec.targets {
+        let check = lower::check_spec(spec, target).map_err(|_| unknown())?;
+        to.routes.extend(SecretUses::of_check(&check).destinations(name, None).routes);
+    }
+    let hosts: Option<_> = to.routes.iter().map(|route| route.host.clone()).collect();
+    to.hosts = hosts.ok_or_else(unknown)?;
+    if spec.discovery.is_some() || to.routes.is_empty() {
+        return Err(unknown());
+    }
+    Ok(to)
+}
+
+/// The definition for a trial that fails if the target rejects the probe's credential. `None` if
+/// `definition` does that already, sends no credential, or is invalid.
+pub(crate) fn without_denials(definition: &str) -> Option<String> {
+    let mut document = parse::probe(definition).ok()?;
+    let http = &document["spec"]["http"];
+    let mut headers = http["headers"].as_object().into_iter().flatten();
+    let is_sent = !http["auth"].is_null() || headers.any(|(name, _)| is_credential_name(name));
+    if !is_sent || !remove_denials(&mut document["spec"]) {
+        return None;
+    }
+    Some(json_safe(&document.to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const DEFINITION: &str = "{apiVersion: probity/v1, kind: Probe, metadata: {name: api}, spec: \
+        {target: 'https://a.test:8443/', http: {expect: {status: [2xx, 401]}}}}";
+
+    fn access(fields: Value) -> ProbeAccess {
+        serde_json::from_value(fields).expect("known fields")
+    }
+
+    #[test]
+    fn credential_becomes_a_secret_for_one_route_and_a_denial_is_no_longer_good() {
+        for (fields, path) in [
+            (json!({"secret": "s3cret"}), "/auth/bearer"),
+            (json!({"secret": "s3cret", "username": "anna"}), "/auth/basic/password"),
+            (json!({"secret": "s3cret", "header": "X-Api-Key"}), "/headers/X-Api-Key"),
+        ] {
+            let written = write("shop", DEFINITION, access(fields)).expect("a probe");
+
+            let secret = written.secret.expect("a secret");
+            let http = &parse::document_of(&written.probe)["spec"]["http"];
+            assert_eq!(http.pointer(path), Some(&json!({"secretRef": secret.name})));
+            assert_eq!(http["expect"]["status"], json!(["2xx"]));
+            let steps = secret.steps("a host", "it").join("\n");
+            assert!(steps.contains(r#"{namespaces: ["shop"], hosts: ["a.test"]}"#), "{steps}");
+            assert!(steps.ends_with("#!route a.test:8443"), "{steps}");
+            assert!(!(written.definition + &steps).contains("s3cret"));
+        }
+    }
+
+    #[test]
+    fn invalid_access_is_rejected_without_its_secret() {
+        let tcp = "{apiVersion: probity/v1, kind: Probe, metadata: {name: a}, spec: \
+                   {target: 'tcp://a.test:1'}}";
+        for (definition, fields, why) in [
+            (DEFINITION, json!({"username": "anna"}), "password too"),
+            (DEFINITION, json!({"secret": "s3cret", "username": "a", "header": "b"}), "not both"),
+            (DEFINITION, json!({"ca": "-----BEGIN PRIVATE KEY-----s3cret"}), "private key"),
+            (tcp, json!({"secret": "s3cret"}), "has no setting"),
+        ] {
+            let error = write("shop", definition, access(fields)).err().expect(why);
+
+            assert!(error.message().contains(why), "{error}");
+            assert!(!error.message().contains("s3cret"), "{error}");
+        }
+    }
+}
