@@ -99,6 +99,16 @@ pub fn measured(seconds: f64) -> String {
     }
 }
 
+/// A length of which only bounds are known, in seconds: `up to 20 s`, `at least 5 s`, `5 s to 9 s`.
+pub fn between(least: f64, greatest: Option<f64>) -> String {
+    match (least > 0.0, greatest) {
+        (true, Some(greatest)) => format!("{} to {}", measured(least), measured(greatest)),
+        (true, None) => format!("at least {}", measured(least)),
+        (false, Some(greatest)) => format!("up to {}", measured(greatest)),
+        (false, None) => "an unknown time".to_owned(),
+    }
+}
+
 /// A duration for a narrow column, from seconds: 1.2 ms, 3.4 s, 14m24s, 2d3h.
 pub fn compact(s: f64) -> String {
     let magnitude = s.abs();

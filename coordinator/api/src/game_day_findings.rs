@@ -14,6 +14,8 @@ pub(crate) fn outages(day: &GameDayRecord) -> Vec<wire::GameDayOutage> {
         step: outage.step.clone(),
         down_seconds: seconds_u(outage.down_us),
         over: outage.is_over,
+        least_seconds: outage.bounds.map(|bounds| seconds_u(bounds.least_us)),
+        greatest_seconds: outage.bounds.map(|bounds| seconds_u(bounds.greatest_us)),
         error_percent: outage.partial_errors.as_ref().map(|errors| errors.percent),
         failing_seconds: outage.partial_errors.as_ref().map(|errors| seconds_u(errors.length_us)),
         delay: match outage.delay() {

@@ -376,3 +376,33 @@ fn probe_does_not_stay_up_through_an_outage_between_its_planned_runs() {
         assert_eq!(day.result(), result, "{}", day.result_reason);
     }
 }
+
+#[test]
+fn single_bad_run_of_a_probe_without_extra_runs_proves_neither_result() {
+    for seed in [0, 3, 6] {
+        let truth = Truth {
+            outage: 30 * S..60 * S,
+            hangs: false,
+            pace_us: Some(0),
+            ..Truth::new(seed, 0..1)
+        };
+        for expected in [up(), short_outage()] {
+            let day = Lab::new(&truth).run(expected);
+
+            assert_ne!(day.result(), Passed, "{truth:?} {:?}", day.measured);
+            assert!(!day.result_reason.contains("not back"), "{}", day.result_reason);
+            let bounds = day.evidence.expect("evidence").outages[0].bounds.expect("bounds");
+            assert!((bounds.least_us..bounds.greatest_us).contains(&(30 * S as u64)), "{bounds:?}");
+        }
+    }
+}
+
+#[test]
+fn requests_that_hang_until_they_succeed_count_towards_the_limit() {
+    let truth = Truth { outage: 2 * S..11 * S, hangs: true, ..Truth::new(0, 0..1) };
+
+    let day = Lab::new(&truth).run(VerdictExpectation { outage_max_us: 5 * S as u64, ..up() });
+
+    assert_eq!(day.result(), Failed, "{}", day.result_reason);
+    assert!(day.result_reason.starts_with("web gave no response for"), "{}", day.result_reason);
+}

@@ -19,6 +19,9 @@ fn queue_below_100() -> Expect {
     Expect::Promql(PromqlCondition { query, below, ..PromqlCondition::default() })
 }
 
+/// The leader commits no result in this second.
+const SILENT: Option<u32> = Some(u32::MAX);
+
 /// Plays the leader, which reads `value` of the seconds since the first injection (-1 before it).
 fn run(plan: GameDayPlan, value: impl Fn(i64) -> Option<u32>) -> (Stage, GameDayRecord) {
     let mut stage = Stage::new();
@@ -28,6 +31,10 @@ fn run(plan: GameDayPlan, value: impl Fn(i64) -> Option<u32>) -> (Stage, GameDay
         let plan = day.plan.as_ref().expect("a plan");
         let since_us = stage.world.time_us - day.injected_at_us;
         let value = value(if day.injected_at_us == 0 { -1 } else { since_us / S });
+        if value == SILENT {
+            stage.play(1);
+            continue;
+        }
         let answer = |source| ExternalAlertsRecord {
             namespace: plan.namespace.clone(),
             scenario: plan.scenario.clone(),
@@ -115,6 +122,18 @@ fn query_must_hold_at_each_reading_of_the_step() {
         let plan = plan(vec![step("slow", "api", 10)], vec![queue_below_100()]);
 
         let (_, day) = run(plan, |second| if second == 5 { odd } else { Some(7) });
+
+        assert_result(&day, result, reason);
+    }
+}
+
+#[test]
+fn query_is_unknown_if_its_results_have_a_gap() {
+    let unknown = "queue has no data (no result for 5 s)";
+    for (silent, result, reason) in [(3..4, Passed, ""), (3..7, Inconclusive, unknown)] {
+        let plan = plan(vec![step("slow", "api", 10)], vec![queue_below_100()]);
+
+        let (_, day) = run(plan, |second| if silent.contains(&second) { SILENT } else { Some(7) });
 
         assert_result(&day, result, reason);
     }

@@ -175,6 +175,12 @@ pub struct GameDayOutage {
     pub down_seconds: f64,
     /// Whether the game day has seen the whole outage. If not, `downSeconds` is a lower bound.
     pub over: bool,
+    /// The least length that fits the runs, if they were more than 3 s apart.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub least_seconds: Option<f64>,
+    /// With `leastSeconds`: the greatest length that fits the runs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub greatest_seconds: Option<f64>,
     /// The error rate, if bad and good runs alternated. Absent for a full outage.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error_percent: Option<u32>,

@@ -6,10 +6,10 @@
 use std::collections::BTreeSet;
 
 use probity_proto::footprint::needs_traffic;
-use probity_proto::times::measured;
+use probity_proto::times::{between, measured};
 
 use crate::game_day_results::{GameDayOutage, Measured, MeasuredKind, OutageDelay, RoleMove};
-use crate::game_days::{Fault, GameDay, GameDayResult};
+use crate::game_days::{Fault, GameDay, GameDayResult, HappeningKind};
 
 /// How many alerts, probes or commands a list names.
 const NAMED_MAX: usize = 3;
@@ -114,13 +114,17 @@ impl GameDay {
         let own = own.filter(|one| !self.was_only_slow(one));
         let longest: &GameDayOutage =
             own.clone().max_by(|a, b| a.down_seconds.total_cmp(&b.down_seconds))?;
-        let time = measured(longest.down_seconds);
+        let least = longest.least_seconds.unwrap_or(longest.down_seconds);
+        let greatest = longest.greatest_seconds.unwrap_or(longest.down_seconds);
         let has_failed = own.clone().any(|one| one.delay.is_none());
         let what = if has_failed { "was down" } else { "gave no response" };
         Some(match own.clone().count() {
-            _ if own.into_iter().any(|one| !one.over) => format!("{what} for at least {time}"),
-            1 => format!("{what} for {time}"),
-            steps => format!("{what} in {steps} steps, for up to {time}"),
+            _ if own.into_iter().any(|one| !one.over) => {
+                format!("{what} for {}", between(least, None))
+            }
+            1 if least < greatest => format!("{what} for {}", between(least, Some(greatest))),
+            1 => format!("{what} for {}", measured(greatest)),
+            steps => format!("{what} in {steps} steps, for up to {}", measured(greatest)),
         })
     }
 
@@ -187,6 +191,12 @@ impl GameDay {
             let steps = self.plan.steps.iter().chain(&self.plan.load);
             caveats.extend(listed(steps.flat_map(|step| step.shortfalls.iter().cloned())));
         }
+        // The plan has promised more runs than the pass rests on.
+        if self.result == Some(GameDayResult::Passed) {
+            let given_up =
+                self.timeline.iter().filter(|entry| entry.what == HappeningKind::ExtraRuns);
+            caveats.extend(listed(given_up.map(|entry| format!("extra runs {}", entry.detail))));
+        }
         if self.result == Some(GameDayResult::Passed)
             && self.impacts.is_empty()
             && self.measured.iter().all(|m| m.kind == Some(MeasuredKind::SteadyState))
@@ -217,6 +227,29 @@ mod tests {
         let day = GameDay { outages: vec![outage], ..GameDay::default() };
 
         assert_eq!(day.outcome().as_deref(), Some("pay had 10% errors for 30 s"));
+    }
+
+    #[test]
+    fn length_from_sparse_runs_is_given_by_its_bounds() {
+        for (least, over, expected) in [
+            (0.0, true, "pay was down for up to 50 s"),
+            (10.0, true, "pay was down for 10 s to 50 s"),
+            (10.0, false, "pay was down for at least 10 s"),
+            (0.0, false, "pay was down for an unknown time"),
+        ] {
+            let outages = vec![GameDayOutage {
+                probe: "pay".into(),
+                down_seconds: 30.0,
+                over,
+                least_seconds: Some(least),
+                greatest_seconds: Some(50.0),
+                ..Default::default()
+            }];
+
+            let day = GameDay { outages, ..GameDay::default() };
+
+            assert_eq!(day.outcome().as_deref(), Some(expected));
+        }
     }
 
     #[test]

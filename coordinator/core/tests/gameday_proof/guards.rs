@@ -68,6 +68,27 @@ fn probe_without_extra_runs_is_guarded_at_its_interval() {
 }
 
 #[test]
+fn no_fault_is_injected_if_the_guard_has_lost_its_extra_runs() {
+    let mut lab = Lab::new(&Truth { is_fragile: true, ..Truth::new(0, 0..1) });
+
+    let day = lab.run_plan(guarded(step("cut", "db", 60)));
+
+    let reason = "step cut was not injected: web failed under the extra runs that its guard needs: \
+                  set a longer extraRuns in the probe";
+    assert_result(&day, Inconclusive, reason);
+}
+
+#[test]
+fn pause_of_the_extra_runs_is_not_called_down() {
+    let pause_us = 60 * S as u64;
+    let truth = Truth { hangs: false, pause_us, ..Truth::new(0, 2 * S..3 * S) };
+
+    let (reason, _) = abort_in(&truth).expect("an abort");
+
+    assert_eq!(reason, "abortIf: web had no good run for 5 s");
+}
+
+#[test]
 fn failing_zone_aborts_unless_its_prober_is_inside_the_fault() {
     let truth =
         Truth { failing_zones: Some(1), outage: 0..60 * S, hangs: false, ..Truth::new(0, 0..1) };

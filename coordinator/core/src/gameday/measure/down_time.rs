@@ -56,6 +56,7 @@ pub(in crate::gameday) fn of_step(
     }
     if !state.follows(Rule::Reach) {
         worst.delay = Delay::None;
+        worst.least_us = worst.least_failing_us;
     }
     Some(worst)
 }
@@ -179,6 +180,7 @@ pub(in crate::gameday) fn close(state: &State, day: &mut GameDayRecord, plan: &G
                 partial_errors,
                 is_over: is_reported && time.is_exact(pace_us),
                 delay: time.delay.into(),
+                bounds: time.sparse_bounds().filter(|_| state.follows(Rule::Reach)),
             }));
         }
     }

@@ -191,6 +191,19 @@ pub(in crate::gameday) fn is_on_trial(state: &State, day: &GameDayRecord) -> boo
     day.injected_at_us == 0 && (is_resting || !probes.all(is_tried))
 }
 
+/// A guarded probe whose extra runs were given up. Its guard would be slower than the plan says.
+pub(in crate::gameday) fn slowed_guard<'a>(
+    state: &State,
+    day: &GameDayRecord,
+    plan: &'a GameDayPlan,
+) -> Option<&'a str> {
+    if day.injected_at_us != 0 || entries(day, Event::ExtraRuns).next().is_none() {
+        return None;
+    }
+    let planned = paces(state, plan);
+    guarded(plan).find(|probe| planned.contains_key(*probe) && pace_us(day, probe).is_none())
+}
+
 /// Gives up the extra runs of each probe whose target has failed under them before the first fault.
 pub(in crate::gameday) fn give_up_harmful(state: &mut State, key: &str) {
     let now = state.now();

@@ -56,6 +56,8 @@ pub(in crate::gameday) fn add_run(
 struct Lapse<'a> {
     since_us: i64,
     has_errors: bool,
+    /// Until when bad runs show the outage. Extra runs can pause after a bad one.
+    failed_until_us: i64,
     check: &'a CheckRecord,
     /// `None`: all zones.
     zone: Option<&'a str>,
@@ -66,6 +68,7 @@ impl<'a> Lapse<'a> {
         Lapse {
             since_us: self.since_us.max(other.since_us),
             has_errors: self.has_errors || other.has_errors,
+            failed_until_us: self.failed_until_us.max(other.failed_until_us),
             ..self
         }
     }
@@ -73,7 +76,13 @@ impl<'a> Lapse<'a> {
     fn describe(&self, down_for_us: u64) -> String {
         let CheckRecord { probe, target_key, .. } = self.check;
         let target = if target_key.is_empty() { String::new() } else { format!(" ({target_key})") };
-        let what = if self.has_errors { "was down" } else { "gave no response" };
+        let what = if !self.has_errors {
+            "gave no response"
+        } else if self.failed_until_us < self.since_us.saturating_add_unsigned(down_for_us) {
+            "had no good run"
+        } else {
+            "was down"
+        };
         let zone = self.zone.map(|name| format!(" in zone {}", zone::shown(name)));
         format!("{probe}{target} {what} for {}{}", exact(down_for_us), zone.unwrap_or_default())
     }
@@ -132,6 +141,8 @@ fn of_check<'a>(
         let own = Lapse {
             since_us: good_us.saturating_add_unsigned(step_us),
             has_errors: runs.bad_at_us > good_us,
+            // The report of the next run may be on its way.
+            failed_until_us: runs.bad_at_us.saturating_add_unsigned(3 * step_us),
             check,
             zone: Some(zone),
         };

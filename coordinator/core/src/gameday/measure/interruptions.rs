@@ -9,7 +9,7 @@ use probity_evaluator::probers_needed;
 use probity_proto::times::measured;
 use probity_proto::zone;
 
-use super::tracks::{self, Times, Track, calm_us};
+use super::tracks::{self, Times, Track, calm_us, is_sparse};
 
 /// This many separate failures in a zone are not isolated, if they take this much of the time.
 const SCATTERED_MIN: usize = 4;
@@ -28,6 +28,8 @@ pub(in crate::gameday) enum Kind {
     OneProber,
     /// No prober had a run.
     NoRuns,
+    /// A zone failed once, and its runs are too far apart to show that the failure was short.
+    Sparse,
 }
 
 #[derive(Debug, Clone)]
@@ -60,6 +62,10 @@ impl Interruption {
             ),
             Kind::OneProber => format!("{probe} failed for {length}, but only on prober {place}"),
             Kind::NoRuns => format!("{probe} had no run for {length}"),
+            Kind::Sparse => format!(
+                "{probe} failed in zone {place}, and runs too rarely to show that the failure was \
+                 isolated"
+            ),
         }
     }
 }
@@ -85,7 +91,12 @@ pub(in crate::gameday) fn find(
         let step_us = own.iter().map(|track| track.step_us).max().unwrap_or(step_us);
         let fails = |at_us| agrees(own, at_us, |track| track.failing.contain(at_us));
         let hangs = |at_us| !fails(at_us) && agrees(own, at_us, |t| t.lacks_answer(at_us));
-        add(Kind::Errors, zone, step_us, tracks::when(&edges, fails));
+        let failures = tracks::when(&edges, fails).into_iter();
+        let (single, repeated) = failures.partition(|time| length_us(time) <= step_us);
+        add(Kind::Errors, zone, step_us, repeated);
+        if is_sparse(step_us) {
+            add(Kind::Sparse, zone, 0, single);
+        }
         add(Kind::Errors, zone, step_us, Vec::from_iter(scattered(own, &edges, time)));
         let mut hangs = tracks::when(&edges, hangs);
         // A steady latency also begins with a gap, but its later requests wait too.

@@ -1,8 +1,8 @@
 //! Finds the least, the likely and the greatest length of a target's outages that fit its runs.
 //!
-//! The least length goes from the first bad run to the last, while enough probers fail. The
-//! greatest goes from the good run before to the good answer after. It includes each time in which
-//! any prober fails, or none has an answer.
+//! The least length goes from the first bad run to the last, while enough probers fail or get no
+//! response. The greatest goes from the good run before to the good answer after. It includes each
+//! time in which any prober fails, or none has an answer.
 //!
 //! The likely length goes from the first bad run to the next good one, and includes the times in
 //! which requests wait for a response.
@@ -10,7 +10,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use probity_proto::v1::Delay;
+use probity_proto::v1::{Delay, TimeBounds};
 
 use super::interruptions::Interruption;
 use super::tracks::{self, Times, Track, calm_us};
@@ -19,6 +19,8 @@ use super::tracks::{self, Times, Track, calm_us};
 #[derive(Debug, Default)]
 pub(in crate::gameday) struct DownTime {
     pub(in crate::gameday) least_us: u64,
+    /// Like `least_us`, without the times in which requests only waited.
+    pub(in crate::gameday) least_failing_us: u64,
     /// The likely length, which people see.
     pub(in crate::gameday) down_us: u64,
     /// Like `down_us`, if the target was also down whenever no prober had a run.
@@ -55,6 +57,12 @@ impl DownTime {
         self.is_over() && self.at_worst_us <= self.down_us + 2 * pace_us
     }
 
+    /// The least and the greatest length, if the runs are too far apart for a likely one.
+    pub(in crate::gameday) fn sparse_bounds(&self) -> Option<TimeBounds> {
+        let bounds = TimeBounds { least_us: self.least_us, greatest_us: self.greatest_us };
+        (self.down_us > 0 && tracks::is_sparse(self.step_us)).then_some(bounds)
+    }
+
     /// The errors that last until the latest run, even in too few zones for an outage.
     pub(in crate::gameday) fn ongoing_errors(&self) -> Option<&Interruption> {
         let mut errors = self.interruptions.iter().filter(|one| one.has_errors());
@@ -67,6 +75,7 @@ impl DownTime {
             self.delay = other.delay;
         }
         self.least_us = self.least_us.max(other.least_us);
+        self.least_failing_us = self.least_failing_us.max(other.least_failing_us);
         self.down_us = self.down_us.max(other.down_us);
         self.at_worst_us = self.at_worst_us.max(other.at_worst_us);
         self.greatest_us = self.greatest_us.max(other.greatest_us);
@@ -188,8 +197,12 @@ pub(in crate::gameday) fn measure(
         Delay::NoResponse
     };
     let open_ended = |t: &Range<i64>| t.start..if t.end == time.end { i64::MAX } else { t.end };
+    let least_us =
+        |all: &[Range<i64>]| all.iter().map(|t| length_us(t).saturating_sub(step_us)).sum::<u64>();
+    let hangs = outages.iter().filter(|outage| !keeps_waiting(outage));
     DownTime {
-        least_us: certain.iter().map(|t| length_us(t).saturating_sub(step_us)).sum(),
+        least_us: least_us(&Times::of(hangs.chain(&certain).cloned()).0),
+        least_failing_us: least_us(&certain),
         down_us: outages.iter().map(length_us).sum(),
         at_worst_us: at_worst.iter().filter(|t| !holes.contains(t)).map(length_us).sum(),
         greatest_us: hidden_us.max(unrest.iter().map(widest_us).sum()),

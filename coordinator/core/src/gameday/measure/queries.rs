@@ -6,6 +6,7 @@
 
 use std::ops::Range;
 
+use probity_proto::times::{SECOND_US, measured};
 use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
 
@@ -13,6 +14,9 @@ use crate::gameday::clocks;
 use crate::gameday::readings::external::{self, FRESH_US, QUERY_SHOWN_BYTES, QueryResult};
 use crate::shortening::shortened;
 use crate::state::State;
+
+/// A query can cross its limit and return unseen, so two of its results may be only this far apart.
+const PROMQL_GAP_US: i64 = 3 * SECOND_US;
 
 /// The target group or the query of an expectation.
 pub(in crate::gameday) fn subject(expectation: &Expectation) -> String {
@@ -119,8 +123,9 @@ fn add(known: &mut QueryResults, result: &QueryResult<'_>, since_us: i64) {
     if at_us <= previous_us {
         return;
     }
-    if at_us - previous_us > FRESH_US {
-        note_gap(known, previous_us, "no leader asked its source");
+    let gap_us = at_us - previous_us;
+    if gap_us > if matches!(result, QueryResult::Promql(..)) { PROMQL_GAP_US } else { FRESH_US } {
+        note_gap(known, previous_us, &format!("no result for {}", measured(gap_us as f64 / 1e6)));
         known.met_since_us = 0;
     }
     known.read_at_us = at_us;

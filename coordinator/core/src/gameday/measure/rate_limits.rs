@@ -99,7 +99,11 @@ pub(in crate::gameday) fn advance(
             own.limit_test_at_us = now;
             own.tests_lockout |= change == Change::PauseInOutage;
         }
-        note(day, now, Event::ExtraRuns, Moment::exact(now), format!("{probe}: {text}"));
+        let mut detail = format!("{probe}: {text}");
+        if test == LimitTest::Paused && extra_runs::is_guarded(day, &probe) {
+            detail += "; meanwhile its guard takes up to one interval longer";
+        }
+        note(day, now, Event::ExtraRuns, Moment::exact(now), detail);
         traces::traces_changed(state, &plan.namespace, &[probe].into());
     }
     if let Some(reason) = doubt(day) {

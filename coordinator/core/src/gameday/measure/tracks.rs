@@ -29,6 +29,11 @@ pub(in crate::gameday) fn calm_us(step_us: u64) -> u64 {
     (CALM_US_MAX / step_us.max(1)).clamp(CALM_RUNS_MIN, CALM_RUNS) * step_us
 }
 
+/// Whether runs at this pace are so far apart that a single bad one can stand for a real outage.
+pub(in crate::gameday) fn is_sparse(step_us: u64) -> bool {
+    step_us > CALM_US_MAX / CALM_RUNS
+}
+
 /// Times that do not overlap, in their order.
 #[derive(Debug, Default)]
 pub(in crate::gameday) struct Times(pub(in crate::gameday) Vec<Range<i64>>);

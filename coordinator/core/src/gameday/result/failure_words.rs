@@ -1,8 +1,10 @@
 //! Says what has happened instead of each missed expectation, for the reason of a result.
 
-use probity_proto::times::{exact, measured};
+use probity_proto::times::{between, exact, measured};
 use probity_proto::v1::*;
 use probity_proto::zone;
+
+use crate::gameday::measure::tracks;
 
 /// Describes the lines of a report that failed. A text names its step if another step has the same
 /// expectation.
@@ -51,8 +53,7 @@ fn describe(m: &Measured) -> String {
         MeasuredKind::Check if note.is_empty() => format!("check {step} ended with {text}"),
         MeasuredKind::Check => format!("{note} (check {step})"),
         MeasuredKind::Outage => {
-            let time =
-                if text.is_empty() { measured(m.measured_us as f64 / 1e6) } else { text.clone() };
+            let time = describe_length(m);
             let limit = if is_late { format!(" (limit {within})") } else { String::new() };
             let how =
                 if note.contains(NOT_BACK) { format!(", and {NOT_BACK}") } else { String::new() };
@@ -80,6 +81,16 @@ fn describe(m: &Measured) -> String {
         MeasuredKind::Verdict => {
             m.what.replace(" stays ", " did not stay ").replace(" must ", " did not ")
         }
+    }
+}
+
+fn describe_length(m: &Measured) -> String {
+    match m.bounds {
+        _ if !m.text.is_empty() => m.text.clone(),
+        Some(TimeBounds { least_us, greatest_us }) if tracks::is_sparse(m.interval_us) => {
+            between(least_us as f64 / 1e6, Some(greatest_us as f64 / 1e6))
+        }
+        Some(_) | None => measured(m.measured_us as f64 / 1e6),
     }
 }
 

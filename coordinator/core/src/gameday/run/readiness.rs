@@ -123,6 +123,13 @@ pub(in crate::gameday) fn obstacle(
     day: &GameDayRecord,
     plan: &GameDayPlan,
 ) -> Option<Obstacle> {
+    if let Some(probe) = extra_runs::slowed_guard(state, day, plan) {
+        let what = format!(
+            "{probe} failed under the extra runs that its guard needs: set a longer extraRuns in \
+             the probe"
+        );
+        return Some(Obstacle { what, patience_us: 0 });
+    }
     let round = clocks::round_at(plan, day.step as usize);
     let guards = plan.abort_if.iter().map(|guard| conditions::read(state, day, guard));
     let guards = guards.filter(|(holds, _)| holds.is_none()).map(|(_, what)| Obstacle {

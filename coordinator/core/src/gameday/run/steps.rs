@@ -159,7 +159,10 @@ fn advance_step(
         Stage::Refused { reason } => undo::give_up(state, day, &reason),
         Stage::Confirming if now < confirm_by_us => return Some(confirm_by_us),
         Stage::Confirming => {
-            let reason = format!("a fault of step {:?} was not confirmed in time", step.name);
+            let silent = faults.iter().find(|fault| fault.active_at_us == 0);
+            let host = silent.map_or("", |fault| &fault.prober);
+            let reason =
+                format!("a fault of step {:?} was not confirmed in time by {host}", step.name);
             undo::give_up(state, day, &reason);
         }
         Stage::Holding { until_us } => return Some(until_us),

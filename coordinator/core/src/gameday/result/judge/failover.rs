@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use probity_proto::times::{exact, measured};
+use probity_proto::times::{between, exact, measured};
 use probity_proto::v1::*;
 
 use super::case::{Case, Line};
@@ -16,6 +16,7 @@ use crate::gameday::measure::streaks::STREAKS_MAX;
 use crate::gameday::measure::{down_time, tracks};
 use crate::gameday::result::failure_words::NOT_BACK;
 use crate::slo::fault_periods::rejoin_us;
+use crate::state::Rule;
 
 pub(super) fn outage(case: &Case<'_>, limit_us: u64) -> Line {
     let Case { state, day, clock, subject: probe, .. } = case;
@@ -31,7 +32,8 @@ pub(super) fn outage(case: &Case<'_>, limit_us: u64) -> Line {
     let is_back = time.has_ceased_by(i64::MAX) && case.reading_at(clock.until_us) != Reading::Bad;
     let is_watched = case.is_reported(clock.undone.at_us + rejoin_us(limit_us) as i64);
     line.is_open = case.is_current() && !(is_back && is_watched);
-    let at_least = format!("at least {}", measured(time.down_us as f64 / 1e6));
+    let seen_us = time.sparse_bounds().map_or(time.down_us, |bounds| bounds.least_us);
+    let at_least = between(seen_us as f64 / 1e6, None);
     let text = if time.is_exact(case.step_us()) { "" } else { &at_least };
     let began_later = time.lasting.iter().any(|outage| outage.start >= clock.undone.at_us);
     let after_undo = if began_later { "; an outage began after the undo" } else { "" };
@@ -45,7 +47,13 @@ pub(super) fn outage(case: &Case<'_>, limit_us: u64) -> Line {
     } else if let Some(doubt) = case.doubt() {
         return line.unknown(doubt);
     }
-    line = unless_undone(case, line, &until_answers(&time));
+    // One bad run, long before the next, does not show that the outage lasted until the undo.
+    let is_vague = state.follows(Rule::Reach)
+        && time.sparse_bounds().is_some_and(|bounds| bounds.least_us < time.step_us)
+        && bounds.greatest_us > limit_us;
+    if !is_vague {
+        line = unless_undone(case, line, &until_answers(&time));
+    }
     if !line.measured.ok {
         return line;
     }
@@ -95,10 +103,13 @@ pub(super) fn doubt_about_length(
     } else {
         let time = down_time::of_step(case.state, case.day, case.subject, &case.clock);
         let all = time.iter().flat_map(|time| &time.interruptions);
-        all.min_by_key(|one| (one.time.start - one.time.end, one.kind))
-            .map_or("single runs failed or were missed".to_owned(), |one| {
-                one.describe(case.subject)
-            })
+        match all.min_by_key(|one| (one.time.start - one.time.end, one.kind)) {
+            Some(longest) => longest.describe(case.subject),
+            None if time.iter().any(|time| time.delay != Delay::None) => {
+                "its responses were slow".to_owned()
+            }
+            None => "single runs failed or were missed".to_owned(),
+        }
     };
     let limit = exact(limit_us);
     Some(format!(

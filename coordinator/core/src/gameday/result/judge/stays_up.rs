@@ -67,6 +67,7 @@ fn by_runs(case: &Case<'_>, mut line: Line, errors_max_ppm: Option<u32>) -> Line
     let counts_errors = errors_max_ppm.is_some() && case.runs().any(|runs| runs.bad > 0);
     let is_allowed = |one: &&Interruption| match one.kind {
         Kind::Errors | Kind::OneProber => counts_errors && one.time.start < clock.undone.at_us,
+        Kind::Sparse => errors_max_ppm.is_some() || !state.follows(Rule::Reach),
         Kind::NoRuns => one.time.start >= clock.undone.at_us,
         Kind::Hang | Kind::Pause => false,
     };
@@ -89,7 +90,9 @@ fn by_runs(case: &Case<'_>, mut line: Line, errors_max_ppm: Option<u32>) -> Line
         return line.judged(false, "was failing", note);
     }
     if let Some(doubt) = worst {
-        return line.unknown(doubt.describe(probe));
+        // The next run can be bad too.
+        let may_fail = doubt.kind == Kind::Sparse && doubt.time.end >= time.watched_until_us;
+        return line.unknown(doubt.describe(probe)).open_if(case.is_current() && may_fail);
     }
     let is_watched = time.is_over()
         && time.ongoing_errors().is_none()
