@@ -118,6 +118,28 @@ fn lost_secret_pages_and_new_probe_without_its_secret_gives_a_ticket() {
 }
 
 #[test]
+fn first_suitable_prober_gets_time_for_a_result_before_a_page() {
+    const TICKET: &str = "shop ProbityBlind ticket";
+    for reports in [true, false] {
+        let mut world = world();
+        let mut waiting = team_probe("new", "shop");
+        let Some(Spec::Probe(spec)) = &mut waiting.spec else { panic!("a probe") };
+        spec.placement.get_or_insert_default().zones = vec!["moon".to_owned()];
+        world.put(vec![waiting]);
+        run(&mut world, 600, all_but(&[]));
+        assert_eq!(told(&world), [TICKET]);
+
+        world.join("lunar", "moon");
+        run(&mut world, 30, all_but(&["new"]));
+        assert_eq!(told(&world), [TICKET]);
+
+        run(&mut world, 60, all_but(if reports { &[] } else { &["new"] }));
+        assert_eq!(told(&world).contains(&SHOP_IS_BLIND.to_owned()), !reports);
+        assert_eq!(told(&world).is_empty(), reports);
+    }
+}
+
+#[test]
 fn later_check_notifies_again_after_five_minutes_despite_an_acknowledgement() {
     let mut world = world();
     run(&mut world, 90, all_but(&["web"]));

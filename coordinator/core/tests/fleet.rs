@@ -217,8 +217,8 @@ fn reason_is_given_when_no_prober_can_run_a_check() {
         Some("no prober has the labels zone=mars")
     );
     let http3 = placement("a", &["probe/http3"]);
-    let why = "none of the 1 selected probers supports probe/http3: use a current build with \
-               --features full";
+    let why = "none of the 1 selected probers supports probe/http3: upgrade a prober to this \
+               release, with --features full if you build it";
     assert_eq!(explain_unplaceable(&world.state, &http3).as_deref(), Some(why));
     assert_eq!(
         explain_unplaceable(&probity_core::State::new(), &http3).as_deref(),

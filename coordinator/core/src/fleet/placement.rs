@@ -43,8 +43,8 @@ pub fn explain_unplaceable(state: &State, placement: &Placement) -> Option<Strin
         }
         _ if of_runner.is_some() => of_runner,
         n => Some(format!(
-            "none of the {n} selected probers supports {}: use a current build with \
-             --features full",
+            "none of the {n} selected probers supports {}: upgrade a prober to this release, \
+             with --features full if you build it",
             placement.needs.join(", ")
         )),
     }

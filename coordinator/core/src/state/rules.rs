@@ -84,4 +84,6 @@ rules! {
     Certificates = 7;
     /// A prober that announces the newer options of HTTP probes causes a new placement.
     HttpOptions = 7;
+    /// A check that no prober suited gets the usual time for its first result.
+    FirstPlacement = 7;
 }

@@ -11,7 +11,7 @@ use crate::checks::recency::{self, RECENT_MIN_US};
 use crate::checks::zones::record;
 use crate::checks::{self, assign, prober_state, verdict};
 use crate::fleet::placement;
-use crate::state::State;
+use crate::state::{Rule, State};
 use crate::{maintenance, pair_key, pair_prefix};
 
 const ERROR_BYTES_MAX: usize = 256;
@@ -35,7 +35,13 @@ pub(super) fn find(state: &State, check: &CheckRecord) -> Option<BlindCheckRecor
         cause_of_age(state, check)?
     };
     let known = state.blind_checks.get(&check.check).cloned();
-    if known.as_ref().is_some_and(|known| (known.cause(), known.reason()) == (cause, reason)) {
+    let stays = |known: &BlindCheckRecord| {
+        (known.cause(), known.reason()) == (cause, reason)
+            || known.cause() == BlindCause::Unplaceable
+                && cause != BlindCause::Missed
+                && is_just_placed(state, check)
+    };
+    if known.as_ref().is_some_and(stays) {
         return known;
     }
     let record = known.unwrap_or_else(|| BlindCheckRecord {
@@ -49,6 +55,19 @@ pub(super) fn find(state: &State, check: &CheckRecord) -> Option<BlindCheckRecor
     let (cause, reason) = (cause as i32, reason as i32);
     // Another cause can have another audience.
     Some(BlindCheckRecord { cause, reason, error, told_revision: 0, ..record })
+}
+
+/// Whether a check is about to get its probers, or they have had no time for a result. Its alert
+/// stays as it is until then, because another cause would page for the repair.
+fn is_just_placed(state: &State, check: &CheckRecord) -> bool {
+    let open = assign::of_check(state, &check.check).filter(|a| a.until_us == 0);
+    state.follows(Rule::FirstPlacement)
+        && match open.map(|a| a.from_us).min() {
+            Some(placed_us) => state.now() < recency::expiry_us(check, placed_us),
+            None => state.probers.iter().any(|prober| {
+                prober.alive && state.now() < recency::expiry_us(check, prober.since_us)
+            }),
+        }
 }
 
 /// What the placement or a prober says about a cause.
