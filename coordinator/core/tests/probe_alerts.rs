@@ -254,6 +254,48 @@ fn certificate_alert_names_the_host_and_a_limit_above_the_lifetime() {
     assert!(texts.contains("14 d exceeds the certificate's lifetime of 6 d"), "{texts}");
 }
 
+/// Reports a run of one prober that saw one certificate.
+fn see_from(world: &mut World, prober: &str, reason: Reason, certificate: &SeenCertificate) {
+    let a = world.open("default/web", prober).expect("assigned");
+    let mut row = world.next_row(prober, a.id, a.next_n, &[(1, reason)]);
+    row.details = vec![RunDetail {
+        n: a.next_n,
+        reason: reason.into(),
+        started_at_us: world.time_us,
+        certificate_expires_s: certificate.expires_s,
+        certificates: Vec::from_iter((certificate.lifetime_s > 0).then(|| certificate.clone())),
+        ..RunDetail::default()
+    }];
+    world.rows(vec![row]);
+}
+
+#[test]
+fn run_that_fails_before_a_redirect_does_not_renew_its_certificate() {
+    let rule = alert("certificate", Condition::OverdueRenewal(0));
+    let mut world = world(with_alerts(probe("web", HOUR), vec![rule]));
+    see_certificates(&mut world, START + 5 * DAY, &[seen(START + 5 * DAY, 90, "login.test")]);
+    let own = seen(START + 80 * DAY, 90, "");
+
+    for (reason, expected) in [(Reason::StatusMismatch, 1), (Reason::Good, 0)] {
+        world.pass(HOUR);
+        PROBERS.iter().for_each(|prober| see_from(&mut world, prober, reason, &own));
+
+        assert_eq!(firing(&world).len(), expected, "{reason:?}");
+    }
+}
+
+#[test]
+fn lifetime_from_a_newer_prober_counts_for_an_older_one() {
+    let rule = alert("certificate", Condition::OverdueRenewal(0));
+    let mut world = world(with_alerts(probe("web", HOUR), vec![rule]));
+    world.pass(HOUR);
+
+    see_from(&mut world, PROBERS[0], Reason::Good, &seen(START + 4 * DAY, 6, ""));
+    see_from(&mut world, PROBERS[1], Reason::Good, &seen(START + 4 * DAY, 0, ""));
+
+    assert_eq!(firing(&world), [""; 0]);
+}
+
 #[test]
 fn client_certificate_has_a_ticket_until_it_is_renewed_or_removed() {
     let mut with_client = probe("web", HOUR);

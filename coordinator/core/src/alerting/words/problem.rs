@@ -214,12 +214,13 @@ fn certificate(subject: &str, found: &Certificate, now: i64, zone: LocalTime<'_>
                 .to_owned(),
         ),
     };
-    let at = zone.moment(found.expires_at_us, now);
+    // Seen from 1970, a time has its date.
+    let at = zone.moment(found.expires_at_us, 0);
     let (state, outlook) = if found.expires_at_us > now {
         let left = duration(found.expires_at_us.abs_diff(now));
         (format!("expires in {left}"), format!("{effect} after {at}"))
     } else {
-        // Seen from 1970, a time has its date. A wrong clock then shows.
+        // A wrong clock then shows.
         let today = zone.moment(now, 0);
         ("has expired".to_owned(), format!("it was valid until {at}; Probity's clock says {today}"))
     };

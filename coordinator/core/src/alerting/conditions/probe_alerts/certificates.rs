@@ -87,7 +87,25 @@ fn known<'s>(state: &'s State, check: &str, owner: i32) -> Vec<(&'s SeenCertific
     let probers = Vec::from_iter(open.map(|a| &a.prober));
     let present = record.seen_certificates.iter().filter(|one| probers.contains(&&one.prober));
     let all = present.filter_map(|one| Some((one.certificate.as_ref()?, one.is_overdue)));
-    all.filter(|(seen, _)| seen.owner == owner).collect()
+    let own = all.filter(|(seen, _)| seen.owner == owner);
+    // A newer prober may know the lifetime of the certificate that an older one has seen.
+    let has_lifetime =
+        |expires_s| own.clone().any(|(seen, _)| seen.expires_s == expires_s && seen.lifetime_s > 0);
+    own.clone().filter(|(seen, _)| seen.lifetime_s > 0 || !has_lifetime(seen.expires_s)).collect()
+}
+
+/// Whether a run has failed before it reached a certificate that its prober knows, such as that of
+/// a redirect's host. The lack of that certificate is then not a renewal.
+pub(super) fn is_cut_short(record: &CheckAlertsRecord, prober: &str, run: &RunDetail) -> bool {
+    let known = record.seen_certificates.iter().filter(|one| one.prober == prober);
+    let is_lacking = |known: &SeenCertificate| {
+        let is_same = |seen: &SeenCertificate| {
+            seen.owner == known.owner
+                && (seen.source == known.source || seen.expires_s <= known.expires_s)
+        };
+        !known.source.is_empty() && !run.certificates.iter().any(is_same)
+    };
+    run.reason() != Reason::Good && known.flat_map(|one| &one.certificate).any(is_lacking)
 }
 
 /// Evaluates a limit that follows the lifetime.

@@ -223,12 +223,16 @@ fn keep_certificate(state: &mut State, a: &AssignmentRecord, row: &ReportRow) {
     let Some(record) = state.check_alerts.get(&a.check) else { return };
     let expires_s = newest.certificate_expires_s;
     let known = record.seen_certificates.iter().filter(|one| one.prober == a.prober);
-    if record.certificates.get(&a.prober) == Some(&expires_s) && known.eq(&seen) {
+    let open = || assign::of_check(state, &a.check).filter(|a| a.until_us == 0);
+    let has_left = |one: &ProberCertificate| open().all(|a| a.prober != one.prober);
+    let is_known = record.certificates.get(&a.prober) == Some(&expires_s) && known.eq(&seen);
+    if is_known && !record.seen_certificates.iter().any(has_left)
+        || certificates::is_cut_short(record, &a.prober, newest)
+    {
         return;
     }
     let now = state.now();
-    let open = assign::of_check(state, &a.check).filter(|a| a.until_us == 0);
-    let probers: Vec<String> = open.map(|a| a.prober.clone()).collect();
+    let probers: Vec<String> = open().map(|a| a.prober.clone()).collect();
     update(state, &a.check, |record| {
         record.certificates.insert(a.prober.clone(), expires_s);
         record.certificates.retain(|prober, _| probers.contains(prober));
