@@ -41,6 +41,17 @@ fn checks(spec: &str) -> Vec<String> {
 }
 
 #[test]
+fn path_of_a_request_is_on_the_server_of_the_target() {
+    let kind = |first: &str| {
+        let requests = format!("[{{url: '{first}'}}, {{url: 'https://b.test/'}}]");
+        let spec = format!("target: 'https://a.test:1/shop?x', http: {{requests: {requests}}}");
+        probe_in(&document(&spec)).kind
+    };
+
+    assert_eq!(kind("/orders?id=1"), kind("https://a.test:1/orders?id=1"));
+}
+
+#[test]
 fn scheme_stands_for_a_kind_and_its_options() {
     for (short, long) in [
         ("target: 'HTTPS://a.test/X'", "target: 'https://a.test/X'"),

@@ -103,6 +103,16 @@ pub(super) fn http(f: HttpFields, errors: &mut ValidationErrors) -> HttpCheck {
     }
 }
 
+/// Completes each URL that is only a path, such as `/orders`, with the server of the `target`.
+pub(super) fn resolve_paths(check: &mut HttpCheck, target: &str) {
+    let Some((scheme, rest)) = target.split_once("://") else { return };
+    let server = rest.split(['/', '?', '#']).next().unwrap_or(rest);
+    let urls = check.steps.iter_mut().map(|step| &mut step.url).chain([&mut check.url]);
+    for url in urls.filter(|url| url.starts_with('/') && !url.starts_with("//")) {
+        *url = format!("{scheme}://{server}{url}");
+    }
+}
+
 /// Lets the prober fill in `$(run.id)`, if the probe's own text has it. A discovered target cannot.
 pub(super) fn enable_run_id(spec: &mut ProbeSpec, at: &At<'_>, errors: &mut ValidationErrors) {
     let reference = format!("$({RUN_ID})");

@@ -25,8 +25,8 @@ const BODIES: &[&str] = &["body", "form", "json", "bodyFile"];
 
 fields! {
     pub(super) struct RequestFields {
-        /// URL of the request. Here and in the headers, the body and expect, $(run.id) is a random
-        /// text that changes with each run.
+        /// URL of the request, or a path on the server of target. Here and in the headers, the body
+        /// and expect, $(run.id) is a random text that changes with each run.
         url: String = target_or("https://example.com/"),
         /// Method of the request.
         method: Option<String> = word(&["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"])

@@ -276,7 +276,10 @@ fn probe(mut f: ProbeFields, errors: &mut ValidationErrors) -> Option<ProbeSpec>
     let here = &f.here;
     let url = f.target.clone().filter(|target| is_url(target));
     let by_url = || Some(Kind::Http(HttpCheck { url: url?, ..USUAL_HTTP.clone() }));
-    let kind = given.or_else(by_url);
+    let mut kind = given.or_else(by_url);
+    if let (Some(Kind::Http(check)), Some(target)) = (&mut kind, &f.target) {
+        http::resolve_paths(check, target);
+    }
     let has_target = here.has("target") || here.has("targets");
     if kind.is_none() && has_target && !kind_keys().iter().any(|key| here.has(key)) {
         here.reject(errors, "", KIND_IS_MISSING, missing_kind_hint());

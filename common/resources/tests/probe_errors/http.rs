@@ -186,7 +186,7 @@ fn http_expectations() {
     expect(
         "headers: [{name: a}]",
         "2:27: spec.http.expect.headers[0]: expected exactly one assertion (one of equals, \
-         contains, matches, notMatches, present: true, absent: true)",
+         contains, matches, notMatches, present: true, absent: true, maxAge)",
     );
     let path =
         problems("target: http://a.test/\nhttp: {expect: {body: [{jsonPath: status, equals: 1}]}}");

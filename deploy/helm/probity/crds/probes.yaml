@@ -1702,7 +1702,7 @@ spec:
                           nullable: true
                           x-kubernetes-preserve-unknown-fields: true
                         url:
-                          description: "URL of the request. Here and in the headers, the body and expect, $(run.id) is a random text that changes with each run. Default: $(target.address)."
+                          description: "URL of the request, or a path on the server of target. Here and in the headers, the body and expect, $(run.id) is a random text that changes with each run. Default: $(target.address)."
                           nullable: true
                           x-kubernetes-preserve-unknown-fields: true
                       type: object
@@ -1779,7 +1779,7 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   url:
-                    description: "URL of the request. Here and in the headers, the body and expect, $(run.id) is a random text that changes with each run. Default: $(target.address)."
+                    description: "URL of the request, or a path on the server of target. Here and in the headers, the body and expect, $(run.id) is a random text that changes with each run. Default: $(target.address)."
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   version:
