@@ -296,6 +296,16 @@ async fn websocket_dialogues_and_options_work() {
 }
 
 #[tokio::test]
+async fn websocket_that_is_dropped_without_a_reason_is_noted() {
+    let address = serve(|stream, _| async { drop(tokio_tungstenite::accept_async(stream).await) });
+
+    let result = probe(&format!("target: ws://{}/", address.await)).await;
+
+    assert_reason(&result, Reason::Good);
+    assert_eq!(fact(&result, "server.rejection"), "closed without a reason");
+}
+
+#[tokio::test]
 async fn websocket_that_closes_with_a_server_error_is_bad() {
     for (code, reason) in [
         (1011, Reason::ConnectionClosed),

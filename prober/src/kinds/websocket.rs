@@ -115,21 +115,34 @@ async fn run(attempt: &mut Attempt<'_>, check: &WebSocketCheck) -> Result<(), Fa
     }
     let reads = |one: &WebSocketStep| matches!(one.step, Some(Step::Expect(_) | Step::Ping(_)));
     if !check.dialogue.iter().any(reads)
-        && let Some(frame) = attempt.linger(close_frame(&mut socket)).await.flatten()
+        && let Some(end) = attempt.linger(await_end(&mut socket)).await.flatten()
     {
-        check_close(attempt, &frame)?;
+        match end {
+            End::Frame(frame) => check_close(attempt, &frame)?,
+            // Some servers drop a client without credentials, so this is not a failure.
+            End::Silent => attempt.fact(REJECTION, "closed without a reason"),
+        }
     }
     // Close the connection properly. The result does not matter.
     let _ = socket.close(None).await;
     Ok(())
 }
 
+/// How a server has ended a connection.
+enum End {
+    Frame(CloseFrame),
+    Silent,
+}
+
 /// Waits for the server to close the connection. A gateway often accepts the upgrade first, and
 /// then finds that its backend is down.
-async fn close_frame(socket: &mut Socket) -> Option<CloseFrame> {
+async fn await_end(socket: &mut Socket) -> Option<End> {
     for _ in 0..FIRST_MESSAGES_MAX {
-        if let Message::Close(frame) = socket.next().await?.ok()? {
-            return frame;
+        match socket.next().await {
+            Some(Ok(Message::Close(frame))) => return Some(frame.map_or(End::Silent, End::Frame)),
+            Some(Ok(_)) => {}
+            Some(Err(Error::Capacity(_))) => return None,
+            Some(Err(_)) | None => return Some(End::Silent),
         }
     }
     None

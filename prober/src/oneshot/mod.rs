@@ -22,7 +22,7 @@ pub fn parse_target(target: &str, options: &ProbeOptions) -> Result<CheckSpec, S
     let (scheme, rest) = target_url::split(target)?;
     let kind = match scheme {
         "http" | "https" => http(&format!("{scheme}://{rest}"), options)?,
-        "tcp" => {
+        "tcp" if !rest.contains('?') => {
             let (send, expect) = &options.exchange;
             Kind::Tcp(TcpCheck {
                 address: with_port(target, rest, None)?,
@@ -220,6 +220,18 @@ fn with_port(target: &str, rest: &str, default: Option<u16>) -> Result<String, S
 mod tests {
     use super::*;
     use probity_proto::lower::describe;
+
+    #[test]
+    fn tls_flags_apply_to_tls_from_the_options_of_a_target() {
+        let tls = TlsOptions { min_days: 3, ..TlsOptions::default() };
+        let options = ProbeOptions { tls, ..ProbeOptions::default() };
+        for target in ["tcp://a.test:1?tls", "postgres://a.test?starttls=postgres"] {
+            let check = parse_target(target, &options).expect(target);
+
+            let kind = check.kind.and_then(|kind| kind.kind).expect("a kind");
+            assert_eq!(kind.description().tls_use().options.map(|tls| tls.min_days), Some(3));
+        }
+    }
 
     #[test]
     fn targets_are_parsed_as_people_type_them() {

@@ -12,7 +12,7 @@ use serde_json::{Map, Value, json};
 
 use crate::oneshot::probe_options::ProbeOptions;
 
-/// Parses a target that is not `http`, `https`, `tcp` or `tls`. `rest` is the text after `://`.
+/// Parses a target that is not `http`, `https`, `tls` or a plain `tcp`. `rest` follows `://`.
 pub(crate) fn parse_kind(scheme: &str, rest: &str, options: &ProbeOptions) -> Result<Kind, String> {
     let target = format!("{scheme}://{rest}");
     let url = TargetUrl::parse(&target)?;
@@ -33,7 +33,7 @@ pub(crate) fn parse_kind(scheme: &str, rest: &str, options: &ProbeOptions) -> Re
         }
     }
     if url.kind == ProbeKind::Tcp {
-        if !flags.is_empty() {
+        if !flags.is_empty() && scheme != "tcp" {
             return Err(format!("{scheme}:// has its own dialogue: use tcp:// for another one"));
         }
         if options.tcp_tls || !options.starttls.is_empty() {
@@ -62,7 +62,12 @@ pub(crate) fn parse_kind(scheme: &str, rest: &str, options: &ProbeOptions) -> Re
 /// The TLS options of a kind, if it uses TLS.
 fn tls_options<'k>(kind: &'k mut Kind, scheme: &str) -> Option<&'k mut TlsOptions> {
     match kind {
-        Kind::Tcp(tcp) => tcp.tls.as_deref_mut(),
+        Kind::Tcp(tcp) => {
+            if !tcp.starttls.is_empty() {
+                tcp.tls.get_or_insert_default();
+            }
+            tcp.tls.as_deref_mut()
+        }
         Kind::Grpc(grpc) => grpc.tls.as_deref_mut(),
         Kind::Websocket(websocket) if scheme == "wss" => {
             Some(websocket.tls.get_or_insert_default())

@@ -72,6 +72,12 @@ async fn starttls_works_with_every_protocol() {
         Send(b"220 go\r\n"),
     ];
     let authority = Authority::new();
+    let server = serve_starttls(&authority, &SMTP).await;
+    let greeted = spec(server, &authority.pem(), "  starttls: smtp");
+    let result = probe(&greeted.replace("target: ", "target: smtp://")).await;
+    assert_reason(&result, Reason::Good);
+    assert!(result.phases.iter().all(|phase| phase.name != "first_byte"), "{result:?}");
+
     let cases: [(&str, &'static [Action]); 6] = [
         ("smtp", &SMTP),
         (

@@ -55,7 +55,7 @@ impl Description for TcpCheck {
             options: self.tls.as_deref(),
             with_drilled_server: has_handshake,
             may_have_certificate: has_handshake,
-            takes_flags: self.tls.is_some(),
+            takes_flags: self.tls.is_some() || !self.starttls.is_empty(),
         }
     }
 

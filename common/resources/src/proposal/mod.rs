@@ -400,8 +400,9 @@ fn rejection_note(scheme: &str, said: &str) -> String {
             .to_owned(),
         "postgres" | "postgresql" => format!(
             "The server rejects the probe, which counts as good, and logs an error for each run: \
-             {said}. To avoid that, name a user that may connect: {scheme}://USER@HOST/DATABASE, \
-             with ?starttls=postgres if the server demands TLS."
+             {said}. A pooler can then hide that it is full. To avoid both, name a user that may \
+             connect: {scheme}://USER@HOST/DATABASE, with ?starttls=postgres if the server demands \
+             TLS."
         ),
         _ => format!(
             "The server ends the connection, which counts as good: {said}. To test more, add \

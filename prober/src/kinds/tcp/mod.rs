@@ -52,8 +52,11 @@ async fn run(attempt: &mut Attempt<'_>, check: &TcpCheck) -> Result<(), Failure>
     if !check.send.is_empty() {
         wire = dialogue.step(attempt, wire, &step(Step::Send(check.send.clone()))).await?;
     }
-    if !check.expect.is_empty() {
-        let service = Service::of_pattern(&check.expect);
+    let service = Service::of_pattern(&check.expect);
+    // STARTTLS has read the greeting, and a server sends no second one.
+    let is_greeted =
+        service == Some(Service::Smtp) && check.starttls == "smtp" && check.send.is_empty();
+    if !check.expect.is_empty() && !is_greeted {
         let matched = dialogue.expect(attempt, &mut wire, &check.expect).await;
         matched.map_err(|failure| services::explain(service, &dialogue.received, failure))?;
         if let Some(service) = service {
