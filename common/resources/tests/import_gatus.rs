@@ -105,6 +105,19 @@ fn each_threshold_reaches_only_its_own_provider() {
 }
 
 #[test]
+fn each_alert_of_a_domain_reaches_all_providers() {
+    let imported = imported(&SAMPLE.replace("[CERTIFICATE_EXPIRATION]", "[DOMAIN_EXPIRATION]"));
+
+    let labels =
+        json!({"group": "shop", "notify_slack": "true", "notify_pagerduty_every_1h": "true"});
+    assert_eq!(
+        document(&imported, "Probe", "shop-front-page-domain")["metadata"]["labels"],
+        labels
+    );
+    assert_eq!(spec(&imported, "Route", "slack")["match"], json!({"notify_slack": "true"}));
+}
+
+#[test]
 fn groups_become_sections_and_windows_become_schedules() {
     let imported = imported(SAMPLE);
 
@@ -130,6 +143,8 @@ fn conditions_become_expectations() {
         ("[STATUS] < 400", status(json!(["100-399"]))),
         ("400 <= [status]", status(json!(["400-599"]))),
         ("[STATUS] == any(200, 429)", status(json!([200, 429]))),
+        ("[STATUS] >= 200 && [STATUS] < 400", status(json!(["200-399"]))),
+        ("[BODY] == pat(*a && b*)", body(json!({"contains": "a && b"}))),
         ("[STATUS] != pat(4*)", status(json!(["100-399", "500-599"]))),
         ("[CONNECTED] == false", status(json!(["100-599"]))),
         ("[BODY] == ok", body(json!({"equals": "ok"}))),
@@ -137,6 +152,10 @@ fn conditions_become_expectations() {
         ("[BODY] == pat(v[1-3].?*)", body(json!({"matches": r"(?s)^\s*v[1-3]\...*\s*$"}))),
         ("[BODY][0].a-b == true", body(json!({"jsonPath": "$[0][\"a-b\"]", "matches": "^true$"}))),
         ("[BODY].a != x", body(json!({"jsonPath": "$[?$.a == \"x\"]", "exists": false}))),
+        (
+            "[BODY].a == 5",
+            body(json!({"jsonPath": "$[?$.a == 5 || $.a == \"5\"]", "exists": true})),
+        ),
         ("[BODY].a > 5", body(json!({"jsonPath": "$.a", "atLeast": 6}))),
         ("[BODY].a <= 5", body(json!({"jsonPath": "$.a", "below": 6}))),
         ("has([BODY].a) == true", body(json!({"jsonPath": "$.a", "notEquals": null}))),
@@ -172,10 +191,12 @@ fn each_scheme_has_its_kind() {
 fn condition_without_an_equivalent_is_reported_with_its_line() {
     for (url, condition, why) in [
         ("http://a.test", "[IP] == 192.0.2.1", "a probe of this kind has no equivalent"),
-        ("http://a.test", "[STATUS] == 200 || [STATUS] == 401", "Gatus has neither"),
+        ("http://a.test", "[STATUS] == 200 || [STATUS] == 401", "Gatus has no ||"),
         ("http://a.test", "[STATUS]==200", "it has no operator"),
         ("http://a.test", "[STATUS] == 999", "no response can"),
         ("http://a.test", "[STATUS] == ${CODE}", "a variable cannot"),
+        ("http://a.test", "[BODY].a != ${CODE}", "a variable cannot"),
+        ("http://a.test", "[BODY].a == db://u:p@a.test", "it may contain a credential"),
         ("http://a.test", "[BODY].a == [BODY].b", "it compares two"),
         ("http://a.test", "len([BODY]) == 3", "it can count bytes or items"),
         ("http://a.test", "[CERTIFICATE_EXPIRATION] > 1h", "a run without a redirect"),
@@ -192,6 +213,30 @@ fn condition_without_an_equivalent_is_reported_with_its_line() {
 }
 
 #[test]
+fn probe_that_accepts_more_than_gatus_is_incomplete() {
+    for (fields, condition, missing) in [
+        ("url: a.test, dns: {query-name: a, query-type: A}", "[BODY] == 192.0.2.1", "the last DNS"),
+        ("url: 'ws://a.test'", "[BODY] == hi", "the first reply"),
+        ("url: 'udp://a.test:1', body: hi", "[BODY] == hi", "the first reply"),
+        ("url: 'http://a.test'", "[BODY] != pat(*</error>*)", "pat() also finds"),
+        ("url: 'http://a.test'", "[STATUS] == 200 && [BODY] == hi", "Gatus has no &&"),
+    ] {
+        let imported = endpoint(&format!("{fields}, conditions: ['{condition}']"));
+
+        assert_noted(&imported, &format!("not kept: that {missing}"));
+        assert_eq!(losses(&imported), [0, 1, 0], "{fields}");
+    }
+}
+
+#[test]
+fn thresholds_that_a_probe_cannot_have_are_noted() {
+    let imported = imported(&SAMPLE.replace("failure-threshold: 1}", "failure-threshold: 2}"));
+
+    assert_noted(&imported, "differs: failure-threshold counts intervals of the heartbeat");
+    assert_noted(&imported, "differs: the probe's one success-threshold is 1");
+}
+
+#[test]
 fn other_losses_are_counted() {
     for (fields, note, expected) in [
         ("url: 'sctp://a.test:1'", "\"a\" is left out: no kind of probe", [1, 0, 0]),
@@ -199,6 +244,7 @@ fn other_losses_are_counted() {
         ("url: 'http://a.test', method: PURGE", "left out: Probe spec.http.method", [1, 0, 0]),
         ("url: 'ssh://a.test', ssh: {username: u, password: p}", "not kept: the login", [0, 1, 0]),
         ("url: 'http://a.test', client: {tunnel: t}", "not kept: tunnel", [0, 1, 0]),
+        ("url: 'http://a.test', client: {store-cookies: true}", "not kept: store-", [0, 1, 0]),
         ("url: 'http://a.test', ui: {badge: {a: b}}", "not kept: badge", [0, 0, 1]),
         ("url: 'http://a.test', timeout: 1s", "ignored: timeout", [0, 0, 0]),
         ("url: 'http://a.test', enabled: false", "ignored: an endpoint that", [0, 0, 0]),
@@ -215,7 +261,19 @@ fn other_losses_are_counted() {
 fn no_credential_is_in_a_resource_or_a_note() {
     for (fields, kept) in [
         ("url: 'http://me:hush@a.test'", r#""password":{"secretRef":"a-password"}"#),
-        ("url: 'http://hush@a.test'", r#""username":{"secretRef":"a-user"}"#),
+        ("url: 'http://hush@a.test'", r#""username":{"secretRef":"a-username"}"#),
+        ("url: 'http://hush:x@a.test'", r#""username":{"secretRef":"a-username"}"#),
+        ("url: 'http://a.test?to=db://u:hush@b.test'", "to=$(secrets.a-to)"),
+        ("url: 'http://a.test', headers: {Referer: 'http://u:hush@b'}", "$(secrets.a-referer)"),
+        ("url: 'http://a.test', body: '{\"to\":\"db://u:hush@b\"}'", r#""bodyFile":{"secretRef""#),
+        ("url: 'http://a.test', body: '{\"to\":\"u@b.test\"}'", "u@b.test"),
+        (r#"url: 'tcp://a.test:1', body: "AUTH hush\r\n""#, r#""send":"$(secrets.a-body)\r\n""#),
+        (r#"url: 'tcp://a.test:1', body: "AUTH $P\r\n""#, r#""send":"AUTH $(secrets.p)\r\n""#),
+        ("url: 'http://a.test', headers: {A: $T, Cookie: $T}", r#""A":"$(secrets.t)""#),
+        ("url: 'http://a.test', extra-labels: {a: 'http://u:hush@b'}", "not kept: the label a"),
+        ("url: 'http://a.test', alerts: [{type: a, description: $KEY}]", "not kept: a description"),
+        ("url: 'http://a.test', group: 'http://u:hush@b'", "its name or group"),
+        ("url: 'http://a.test', client: {proxy-url: 'http://hush@p.test'}", "may be a token"),
         ("url: 'http://me:hush/hush@a.test'", "percent-encode"),
         ("url: 'tcp://me:hush@a.test:1'", "only a host and a port"),
         ("url: 'http://a.test/$API_KEY/$$x'", "http://a.test/$(secrets.api-key)/$x"),
@@ -239,7 +297,9 @@ fn no_credential_is_in_a_resource_or_a_note() {
         assert!(all.contains(kept), "{fields}: {all}");
         assert!(!all.contains("hush"), "{fields}: {all}");
     }
-    assert!(!format!("{:?}", imported(SAMPLE)).contains("hush"));
+    for text in [SAMPLE, &SAMPLE.replace("name: Zone", "name: http://u:hush@a.test")] {
+        assert!(!format!("{:?}", imported(text)).contains("hush"));
+    }
 }
 
 #[test]
@@ -274,7 +334,12 @@ fn providers_become_receivers() {
 
 #[test]
 fn provider_without_a_receiver_makes_its_endpoints_incomplete() {
-    for (kind, settings) in [("github", "token: t"), ("custom", "url: 'http://a.test'")] {
+    for (kind, settings) in [
+        ("github", "token: t"),
+        ("email", "from: a@a.test, to: b@a.test, host: m, port: 25, username: t, password: t"),
+        ("custom", "url: 'http://a.test'"),
+        ("custom", "url: 'http://a.test', method: POST, body: '{{ status }}'"),
+    ] {
         let imported = with_provider(kind, settings);
 
         assert_noted(&imported, &format!("not kept: the notification by {kind}"));
@@ -311,6 +376,14 @@ fn files_are_merged_and_keep_their_lines() {
     assert_eq!(spec(&merged, "Probe", "b")["alerts"], json!([{"downFor": "6m"}]));
     assert_noted(&merged, "b.yaml:3:49: not kept: this condition");
     assert_eq!(twice.to_string(), "b.yaml:1:55: an earlier file sets this value too (keep one)");
+}
+
+#[test]
+fn only_the_first_document_of_a_file_is_read() {
+    let imported = imported(&format!("{SAMPLE}---\n{SAMPLE}"));
+
+    assert_eq!(imported.converted, 5);
+    assert_noted(&imported, "g.yaml:48:1: ignored: a further document");
 }
 
 #[test]

@@ -33,7 +33,7 @@ endpoints:
   - name: Zone
     url: 192.0.2.53
     dns: {query-name: shop.example.com, query-type: A}
-    conditions: ["[DNS_RCODE] == NOERROR", "[BODY] == pat(192.0.2.*)"]
+    conditions: ["[DNS_RCODE] == NOERROR", "[BODY] != pat(10.*)"]
   - name: Registration
     url: https://www.example.com
     interval: 1h

@@ -17,7 +17,6 @@ use crate::import::nodes::{
     Refusal, duration, flag, given, list, mapping, parsed, required, text, text_of,
 };
 use crate::import::report::Document;
-use crate::import::secrets::has_secret;
 
 const ALERT_KEYS: &str = "type enabled failure-threshold success-threshold description \
     send-on-resolved minimum-reminder-interval provider-override";
@@ -60,7 +59,7 @@ const OTHER_PROVIDERS: &str = "aws-ses clickup datadog gitea github gitlab homea
     ilert incident-io line messagebird n8n newrelic plivo rocketchat sendgrid signal signl4 splunk \
     squadcast twilio vonage webex zapier zulip";
 
-struct Alert {
+pub(super) struct Alert {
     /// Its settings, over the provider's `default-alert`.
     node: Node,
     failures: u64,
@@ -70,13 +69,8 @@ struct Alert {
 }
 
 impl Conversion<'_> {
-    /// Gives the probe its alerts, and the labels of their routes.
-    pub(super) fn alerts(
-        &mut self,
-        endpoint: &Node,
-        interval_us: u64,
-        probe: &mut Document<Value>,
-    ) -> Result<(), Refusal> {
+    /// The enabled alerts of an endpoint.
+    pub(super) fn alerts(&mut self, endpoint: &Node) -> Result<Vec<Alert>, Refusal> {
         let mut alerts = Vec::new();
         for node in list(endpoint, "alerts")? {
             match self.alert(node, text_of(endpoint, "group")?) {
@@ -84,6 +78,16 @@ impl Conversion<'_> {
                 Err(why) => self.lose(why.place, &format!("an alert: {}", why.message)),
             }
         }
+        Ok(alerts)
+    }
+
+    /// Gives the probe its alerts, and the labels of their routes.
+    pub(super) fn add_alerts(
+        &mut self,
+        alerts: &[Alert],
+        interval_us: u64,
+        probe: &mut Document<Value>,
+    ) -> Result<(), Refusal> {
         let thresholds: BTreeSet<u64> = alerts.iter().map(|alert| alert.failures).collect();
         let rule = |failures: u64| (thresholds.len() > 1).then(|| format!("after-{failures}"));
         let conditions = thresholds.iter().map(|&failures| {
@@ -98,27 +102,39 @@ impl Conversion<'_> {
             return Ok(());
         };
         probe.spec["alerts"] = conditions.collect();
-        if probe.spec.get("push").is_none() {
+        let is_push = probe.spec.get("push").is_some();
+        let recover_after = if is_push { 1 } else { successes.min(100) };
+        if let Some(other) = alerts.iter().find(|alert| alert.successes != recover_after) {
+            let message = format!("differs: the probe's one success-threshold is {recover_after}");
+            self.note(other.node.place(), &message);
+        }
+        if is_push {
+            if let Some(late) = alerts.iter().find(|alert| alert.failures > 1 && interval_us > 0) {
+                let message = "differs: failure-threshold counts intervals of the heartbeat, so a \
+                    job that reports more often alerts later (shorten downFor)";
+                self.note(late.node.place(), message);
+            }
+        } else {
             if thresholds.contains(&1) {
                 probe.spec["verdict"]["downAfter"] = 1.into();
             }
-            if successes != 2 {
-                probe.spec["verdict"]["recoverAfter"] = successes.min(100).into();
+            if recover_after != 2 {
+                probe.spec["verdict"]["recoverAfter"] = recover_after.into();
             }
         }
         let mut descriptions = BTreeSet::new();
-        for alert in &alerts {
-            descriptions.insert(text_of(&alert.node, "description")?);
-            let Some(receiver) = &alert.receiver else { continue };
-            let label = self.route(alert, receiver, rule(alert.failures))?;
-            probe.metadata.labels.insert(label, "true".to_owned());
+        for alert in alerts {
+            self.add_route(alert, rule(alert.failures), probe)?;
+            let description = text_of(&alert.node, "description")?;
+            if self.is_private(description) {
+                let what = "a description, because it may contain a credential";
+                self.lose_setting(alert.node.place_of("description"), what);
+            } else if !description.is_empty() {
+                descriptions.insert(description);
+            }
         }
-        descriptions.retain(|text| !text.is_empty());
-        let description = Vec::from_iter(descriptions).join("; ");
-        if has_secret(&description) {
-            let what = "a description, because it has a URL with a password or a token";
-            self.lose_setting(endpoint.place_of("alerts"), what);
-        } else if !description.is_empty() {
+        if !descriptions.is_empty() {
+            let description = Vec::from_iter(descriptions).join("; ");
             probe.metadata.annotations.insert("description".to_owned(), description);
         }
         Ok(())
@@ -161,6 +177,19 @@ impl Conversion<'_> {
             }
         };
         Ok(Some(Alert { node, failures, successes, reminder_us, receiver }))
+    }
+
+    /// Sends the probe's alerts to the receiver of `alert`: those of one rule, or else all.
+    pub(super) fn add_route(
+        &mut self,
+        alert: &Alert,
+        rule: Option<String>,
+        probe: &mut Document<Value>,
+    ) -> Result<(), Refusal> {
+        if let Some(receiver) = &alert.receiver {
+            probe.metadata.labels.insert(self.route(alert, receiver, rule)?, "true".to_owned());
+        }
+        Ok(())
     }
 
     /// Returns the label that selects the route.
@@ -254,8 +283,12 @@ impl Conversion<'_> {
             self.note(node.place_of("port"), message);
         }
         if let Some(password) = given(node, "password").filter(|node| node.text() != Some("")) {
-            let password = self.secret_ref(password, &format!("{name} password"))?;
             let username = given(node, "username").map_or(Ok(from), text)?;
+            if password.text() == Some(username) {
+                let message = "its username is its password, but cannot be a secret";
+                return Err(Refusal::at(password, message));
+            }
+            let password = self.secret_ref(password, &format!("{name} password"))?;
             email["auth"]["basic"] = json!({"username": username, "password": password});
         }
         Ok(email)
@@ -277,6 +310,12 @@ impl Conversion<'_> {
         let body = self.public_body(at, text(at)?).filter(|body| !body.contains(START));
         let body =
             body.ok_or_else(|| Refusal::at(at, "a webhook's body cannot have a credential"))?;
+        if ["{{", "{%", "{#"].iter().any(|start| body.contains(start)) {
+            return Err(Refusal::at(at, "a webhook would take this body's {{ for a template"));
+        }
+        if body.contains("[ENDPOINT_NAME]") || body.contains("[ALERT_DESCRIPTION]") {
+            self.note(at.place(), "differs: the body has the probe's name and Probity's summary");
+        }
         let words =
             given(node, "placeholders").and_then(|all| all.get("ALERT_TRIGGERED_OR_RESOLVED"));
         let [firing, resolved] = ["TRIGGERED", "RESOLVED"]

@@ -11,17 +11,25 @@ use regex::{Regex, escape};
 use serde_json::{Value, json};
 
 use super::source::VARIABLE;
+use crate::import::secrets::has_secret;
 
 const DAY_MS: u64 = 86_400_000;
 /// A shorter text under a name such as `auth` is taken for a state, such as `UP`.
 const CREDENTIAL_BYTES_MIN: usize = 16;
 const NO_EQUIVALENT: &str = "a probe of this kind has no equivalent";
+const NO_VARIABLE: &str = "a variable cannot stand here (write its value)";
 const NEVER_HOLDS: &str = "no response can fulfil it";
 
 /// The reason why a condition is not kept.
 type Loss = &'static str;
-/// How a condition that is kept differs.
-type Difference = Option<&'static str>;
+
+/// How a probe keeps a condition.
+pub(super) enum Kept {
+    Exactly,
+    Differently(&'static str),
+    /// A run can be good although the condition fails in Gatus. The text says what is missing.
+    Partly(&'static str),
+}
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
@@ -58,6 +66,10 @@ const OPERATORS: [(&str, Operator, Operator); 6] = [
     (" < ", Below, Above),
 ];
 
+fn find_operator(text: &str) -> Option<(&'static str, Operator, Operator)> {
+    OPERATORS.into_iter().find(|(sign, ..)| text.contains(sign))
+}
+
 struct Condition<'t> {
     /// `len`, `has`, or empty.
     function: &'t str,
@@ -88,12 +100,11 @@ fn subject(side: &str) -> Option<(&str, String, &str)> {
 
 impl<'t> Condition<'t> {
     fn parse(text: &'t str) -> Result<Self, Loss> {
-        if [" && [", " || ["].iter().any(|joint| text.contains(joint)) {
-            return Err("Gatus has neither && nor || (write two conditions, or use any())");
+        if text.contains(" || [") {
+            return Err("Gatus has no || (use any())");
         }
-        let (sign, operator, swapped) = (OPERATORS.into_iter())
-            .find(|(sign, ..)| text.contains(sign))
-            .ok_or("it has no operator between spaces")?;
+        let (sign, operator, swapped) =
+            find_operator(text).ok_or("it has no operator between spaces")?;
         let mut sides = text.split(sign).map(str::trim);
         let left = sides.next().unwrap_or_default();
         let right = sides.next().unwrap_or_default();
@@ -107,6 +118,7 @@ impl<'t> Condition<'t> {
         let last_key = path.rsplit('.').next().unwrap_or_default();
         if VARIABLE.captures_iter(value).any(|found| is_credential_name(&found[1]))
             || is_credential_name(last_key) && value.len() >= CREDENTIAL_BYTES_MIN
+            || value.contains("://") && has_secret(value)
         {
             return Err("it may contain a credential");
         }
@@ -125,7 +137,7 @@ impl<'t> Condition<'t> {
     /// A regular expression for the texts that equal the value, between `start` and `end`.
     fn pattern(&self, start: &str, end: &str) -> Result<String, Loss> {
         if VARIABLE.is_match(self.value) {
-            return Err("a variable cannot stand here (write its value)");
+            return Err(NO_VARIABLE);
         }
         if let Some(glob) = argument(self.value, "pat") {
             return Ok(format!("(?s){start}{}{end}", glob_pattern(glob)?));
@@ -182,6 +194,26 @@ impl<'t> Condition<'t> {
         matches!((self.operator, self.value), (Above | NotEqual, "0") | (AtLeast, "1"))
     }
 
+    /// How the assertion on an HTTP body keeps this condition.
+    fn kept_in_body(&self) -> Kept {
+        match (argument(self.value, "pat"), self.operator) {
+            _ if self.function == "len" && !self.is_not_zero() => Kept::Differently(
+                "len() counts the characters of a text and the keys of an object, where Gatus \
+                 counts their bytes",
+            ),
+            (Some(glob), NotEqual) if glob.contains('/') => {
+                Kept::Partly("that pat() also finds this text without its slashes")
+            }
+            (Some(glob), operator) if operator == NotEqual || glob.contains(['/', '?', '[']) => {
+                Kept::Differently("pat() does not ignore slashes")
+            }
+            (None, Equal) if !self.path.is_empty() && VARIABLE.is_match(self.value) => {
+                Kept::Differently("a parameter equals only a string in JSON, and never a number")
+            }
+            (Some(_) | None, _) => Kept::Exactly,
+        }
+    }
+
     /// The assertion on the text of an HTTP body.
     fn on_text(&self) -> Result<Value, Loss> {
         let pick = |equal, other| if self.operator == Equal { equal } else { other };
@@ -200,6 +232,19 @@ impl<'t> Condition<'t> {
                 json!({pick("matches", "notMatches"): self.pattern(r"^\s*", r"\s*$")?})
             }
         })
+    }
+
+    /// A filter's test that the JSON value at a path is one of the alternatives, in any type.
+    fn equality(&self, path: &str) -> Result<String, Loss> {
+        if VARIABLE.is_match(self.value) {
+            return Err(NO_VARIABLE);
+        }
+        let spellings = |text: &str| {
+            let typed = text.parse::<Value>().ok().filter(|v| v.is_boolean() || v.is_number());
+            typed.into_iter().chain([Value::from(text)])
+        };
+        let all = self.alternatives().into_iter().flat_map(spellings);
+        Ok(all.map(|one| format!("{path} == {one}")).collect::<Vec<_>>().join(" || "))
     }
 
     /// The assertion on a value in a JSON body. For Gatus, `null` is a missing value, and `1`
@@ -225,25 +270,16 @@ impl<'t> Condition<'t> {
             (_, Equal) if self.is_plain() && as_json(self.value).is_none() => {
                 with("equals", self.value.into())
             }
-            (_, Equal) => {
-                let has_number = self.alternatives().iter().any(|text| text.parse::<i64>().is_ok());
-                with(
-                    "matches",
-                    self.pattern("^", if has_number { r"(\.0)?$" } else { "$" })?.into(),
-                )
+            // A pattern would not find 5 in 5.0.
+            (_, Equal) if self.alternatives().iter().any(|text| text.parse::<i64>().is_ok()) => {
+                require(self.equality(&path)?)
             }
+            (_, Equal) => with("matches", self.pattern("^", "$")?.into()),
             (_, NotEqual) if argument(self.value, "pat").is_some() => return Err(NO_EQUIVALENT),
-            (_, NotEqual) => {
-                let spellings = |text: &str| {
-                    let typed = as_json(text).filter(|v| v.is_boolean() || v.is_number());
-                    typed.into_iter().chain([Value::from(text)])
-                };
-                if self.value.starts_with(['[', '{']) {
-                    return Ok(with("notEquals", as_json(self.value).ok_or(NO_EQUIVALENT)?));
-                }
-                let all = self.alternatives().into_iter().flat_map(spellings);
-                forbid(all.map(|one| format!("{path} == {one}")).collect::<Vec<_>>().join(" || "))
+            (_, NotEqual) if self.value.starts_with(['[', '{']) => {
+                with("notEquals", as_json(self.value).ok_or(NO_EQUIVALENT)?)
             }
+            (_, NotEqual) => forbid(self.equality(&path)?),
             // Gatus drops the fraction of the response's number too, so 5.9 is not above 5.
             (_, Above | AtLeast) => match self.number()? + i64::from(self.operator == Above) {
                 lowest @ 1.. => with("atLeast", lowest.into()),
@@ -286,7 +322,7 @@ fn json_path(path: &str) -> Result<String, Loss> {
     });
     let mut converted = "$".to_owned();
     if VARIABLE.is_match(path) {
-        return Err("a variable cannot stand here (write its value)");
+        return Err(NO_VARIABLE);
     }
     for step in path.split('.') {
         let step = STEP.captures(step).ok_or("Gatus knows only keys and indexes in a path")?;
@@ -337,9 +373,31 @@ impl Expected {
         Expected { codes, ..Expected::default() }
     }
 
-    pub(super) fn add(&mut self, text: &str, of: &Exchange<'_>) -> Result<Difference, Loss> {
-        let condition = Condition::parse(text)?;
-        let Condition { function, path, operator, .. } = condition;
+    /// Adds a condition, or each part of one such as `[STATUS] >= 200 && [STATUS] < 400`.
+    pub(super) fn add(&mut self, text: &str, of: &Exchange<'_>) -> Result<Kept, Loss> {
+        let parts: Result<Vec<_>, _> = text.split(" && ").map(Condition::parse).collect();
+        let Some(parts) = parts.ok().filter(|parts| parts.len() > 1) else {
+            return self.add_one(&Condition::parse(text)?, of);
+        };
+        // Gatus splits at one operator, and compares with the rest as a text, or as 0.
+        let first = text.split(" && ").next().and_then(find_operator).map(|row| row.1);
+        let can_hold = first == find_operator(text).map(|row| row.1)
+            && matches!(first, Some(AtLeast | Above | NotEqual));
+        let mut kept = if can_hold {
+            Kept::Differently("the probe requires both sides of &&, and Gatus checks neither")
+        } else {
+            Kept::Partly("that Gatus has no &&, and fails here: the probe requires both sides")
+        };
+        for part in &parts {
+            if let partly @ Kept::Partly(_) = self.add_one(part, of)? {
+                kept = partly;
+            }
+        }
+        Ok(kept)
+    }
+
+    fn add_one(&mut self, condition: &Condition<'_>, of: &Exchange<'_>) -> Result<Kept, Loss> {
+        let Condition { function, path, operator, .. } = *condition;
         let days = || Ok::<_, Loss>(Some(condition.milliseconds()?.div_ceil(DAY_MS).max(1)));
         match (function, condition.placeholder.as_str(), operator, of.kind) {
             (_, "BODY", _, Kind::Http) => {
@@ -348,19 +406,14 @@ impl Expected {
                 } else {
                     condition.on_json()
                 }?);
-                if function == "len" && !condition.is_not_zero() {
-                    return Ok(Some(
-                        "len() counts the characters of a text and the keys of an \
-                        object, where Gatus counts their bytes",
-                    ));
-                }
+                return Ok(condition.kept_in_body());
             }
             ("", "STATUS", _, Kind::Http) | ("", "DNS_RCODE", _, Kind::Dns) => {
-                self.narrow(&condition)?;
+                self.narrow(condition)?;
             }
-            ("", "BODY", _, Kind::Grpc) if path == ".status" => self.narrow(&condition)?,
+            ("", "BODY", _, Kind::Grpc) if path == ".status" => self.narrow(condition)?,
             ("", "BODY", Equal | NotEqual, _) if path.is_empty() => {
-                return self.add_reply(&condition, of);
+                return self.add_reply(condition, of);
             }
             // The status of all other kinds is 0.
             ("", "STATUS", ..) if condition.select(&["0"])?.is_empty() => return Err(NEVER_HOLDS),
@@ -370,7 +423,9 @@ impl Expected {
                 let limit = Some(condition.milliseconds()?).filter(|limit| *limit > 0);
                 let limit = limit.ok_or(NEVER_HOLDS)?;
                 self.duration_max_ms = Some(self.duration_max_ms.unwrap_or(limit).min(limit));
-                return Ok(Some("maxDuration includes a new connection and the whole body"));
+                return Ok(Kept::Differently(
+                    "maxDuration includes a new connection and the whole body",
+                ));
             }
             (
                 "",
@@ -382,16 +437,19 @@ impl Expected {
                 if of.url.starts_with("http://") {
                     return Err("a run without a redirect to https:// is good (write https://)");
                 }
+                if of.url.starts_with("$(") {
+                    return Ok(Kept::Differently("minDays applies only if the URL has https://"));
+                }
             }
             ("", "DOMAIN_EXPIRATION", Above | AtLeast, _) => {
                 self.domain_days = self.domain_days.max(days()?);
-                return Ok(Some(
+                return Ok(Kept::Differently(
                     "the domain has a probe of its own, which warns before the expiry",
                 ));
             }
             _ => return Err(NO_EQUIVALENT),
         }
-        Ok(None)
+        Ok(Kept::Exactly)
     }
 
     fn narrow(&mut self, condition: &Condition<'_>) -> Result<(), Loss> {
@@ -404,28 +462,31 @@ impl Expected {
     }
 
     /// Adds a condition on the `[BODY]` of a protocol other than HTTP.
-    fn add_reply(
-        &mut self,
-        condition: &Condition<'_>,
-        of: &Exchange<'_>,
-    ) -> Result<Difference, Loss> {
+    fn add_reply(&mut self, condition: &Condition<'_>, of: &Exchange<'_>) -> Result<Kept, Loss> {
         let is_first = condition.operator == Equal && self.matches.is_empty();
-        let (start, end, difference) = match (of.kind, of.record_type) {
+        let (start, end, kept) = match (of.kind, of.record_type) {
             (Kind::Dns, "A" | "AAAA" | "CNAME" | "NS" | "PTR" | "MX") => {
                 let start = if of.record_type == "MX" { "^[0-9]+ " } else { "^" };
-                (start, "$", Some("the probe searches all DNS records, and Gatus only the last"))
+                let kept = if condition.operator == Equal {
+                    Kept::Partly("that the last DNS record must match: any record will do")
+                } else {
+                    Kept::Differently("the probe searches all DNS records, and Gatus only the last")
+                };
+                (start, "$", kept)
             }
-            (Kind::Tcp | Kind::Tls, _) if is_first && of.has_body => (r"^\s*", r"\s*$", None),
+            (Kind::Tcp | Kind::Tls, _) if is_first && of.has_body => {
+                let difference = "the probe reads until the reply matches, and Gatus reads once";
+                (r"^\s*", r"\s*$", Kept::Differently(difference))
+            }
             (Kind::Udp | Kind::WebSocket, _) if is_first => {
-                let difference =
-                    "the probe waits for a reply that matches, and Gatus reads only one";
-                (r"^\s*", r"\s*$", Some(difference))
+                let missing = "that the first reply must match: a later one will do";
+                (r"^\s*", r"\s*$", Kept::Partly(missing))
             }
             _ => return Err(NO_EQUIVALENT),
         };
         let all =
             if condition.operator == Equal { &mut self.matches } else { &mut self.not_matches };
         all.push(condition.pattern(start, end)?);
-        Ok(difference)
+        Ok(kept)
     }
 }

@@ -14,10 +14,17 @@ use serde_json::{Map, Value, json};
 use super::source::{Source, VARIABLE, keys};
 use crate::import::nodes::{Refusal, mapping, text};
 use crate::import::report::{Document, Imported, Invalid, Report};
+use crate::import::secrets::has_secret;
 
 /// The name of a field in JSON, XML, GraphQL or a form, and its value if that is a variable.
 static FIELD: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r#"([\w.-]+)\\?["']?\s*[:=>]\s*\\?["']?(?:\$\(params\.(\w+)\)(?:[\\"'&<,}\s]|$))?"#)
+        .expect("a valid pattern")
+});
+
+/// A line that logs in to a server such as Redis, POP3 or IMAP. The group is a sole variable.
+static LOGIN: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(r"(?imR)^(?:auth|pass|\w+ login) +(?:\$\(params\.(\w+)\)$)?")
         .expect("a valid pattern")
 });
 
@@ -34,6 +41,8 @@ pub(super) struct Conversion<'s> {
     pub(super) alert_types: BTreeSet<String>,
     /// The name of each secret, by the text that it stands for.
     secrets: BTreeMap<String, String>,
+    /// The variables that hold a credential somewhere, and so are secrets everywhere.
+    secret_variables: BTreeSet<String>,
     lost_settings: BTreeSet<Place>,
 }
 
@@ -47,8 +56,21 @@ impl<'s> Conversion<'s> {
             routes: BTreeMap::new(),
             alert_types: BTreeSet::new(),
             secrets: BTreeMap::new(),
+            secret_variables: BTreeSet::new(),
             lost_settings: BTreeSet::new(),
         }
+    }
+
+    /// An empty conversion that knows from its start which variables hold credentials.
+    pub(super) fn again(self) -> Self {
+        Conversion { secret_variables: self.secret_variables, ..Conversion::new(self.source) }
+    }
+
+    /// Whether a text has a credential, or a variable that holds one.
+    pub(super) fn is_private(&self, text: &str) -> bool {
+        let is_secret =
+            |name: &str| is_credential_name(name) || self.secret_variables.contains(name);
+        has_secret(text) || VARIABLE.captures_iter(text).any(|found| is_secret(&found[1]))
     }
 
     /// Selects the file of a place for the report's next note, and returns the place in that file.
@@ -126,7 +148,10 @@ impl<'s> Conversion<'s> {
             return name.clone();
         }
         let name = match VARIABLE.captures(value).filter(|found| found[0] == *value) {
-            Some(found) => self.new_secret(at, &found[1], &format!("${{{}}}", &found[1])),
+            Some(found) => {
+                self.secret_variables.insert(found[1].to_owned());
+                self.new_secret(at, &found[1], &format!("${{{}}}", &found[1]))
+            }
             None => self.new_secret(at, words, content),
         };
         self.secrets.insert(value.to_owned(), name.clone());
@@ -146,7 +171,7 @@ impl<'s> Conversion<'s> {
         is_secret: impl Fn(&str) -> bool,
     ) -> String {
         let hide = |found: &Captures<'_>| {
-            if is_secret(&found[1]) {
+            if is_secret(&found[1]) || self.secret_variables.contains(&found[1]) {
                 return reference(&self.secret(at, &found[0], "", ""));
             }
             found[0].to_owned()
@@ -156,9 +181,14 @@ impl<'s> Conversion<'s> {
 
     /// A body without credentials, or `None` if the text itself contains one.
     pub(super) fn public_body(&mut self, at: &Node, body: &str) -> Option<String> {
+        if has_secret_url(body) {
+            return None;
+        }
         let fields = FIELD.captures_iter(body).filter(|field| is_credential_name(&field[1]));
+        let logins = LOGIN.captures_iter(body).map(|line| line.get(1));
+        let variables = fields.map(|field| field.get(2)).chain(logins);
         let secret: BTreeSet<&str> =
-            fields.map(|field| Some(field.get(2)?.as_str())).collect::<Option<_>>()?;
+            variables.map(|name| Some(name?.as_str())).collect::<Option<_>>()?;
         Some(
             self.hide_variables(at, body, |name| secret.contains(name) || is_credential_name(name)),
         )
@@ -174,7 +204,8 @@ impl<'s> Conversion<'s> {
         for (name, at) in mapping(of, "headers")?.map(Node::sorted_entries).unwrap_or_default() {
             let value = text(at)?;
             let scheme = ["Bearer ", "Basic ", "Token "].into_iter().find(|s| value.starts_with(s));
-            let public = if !value.is_empty() && (is_credential_name(name) || scheme.is_some()) {
+            let is_secret = is_credential_name(name) || scheme.is_some() || has_secret_url(value);
+            let public = if is_secret && !value.is_empty() {
                 let (scheme, credential) = value.split_at(scheme.map_or(0, str::len));
                 let content = match scheme.trim() {
                     "" => "this value".to_owned(),
@@ -213,6 +244,11 @@ impl<'s> Conversion<'s> {
         }
         imported
     }
+}
+
+/// Whether a text in any syntax has a URL with a credential.
+fn has_secret_url(text: &str) -> bool {
+    text.split(['"', '\'', '<', '>']).any(|part| part.contains("://") && has_secret(part))
 }
 
 pub(super) fn has_word(words: &str, word: &str) -> bool {

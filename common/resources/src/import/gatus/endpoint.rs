@@ -5,13 +5,14 @@ use probity_proto::secret_refs::{is_credential_name, reference};
 use probity_proto::units::format_duration;
 use serde_json::{Value, json};
 
-use super::conditions::{Exchange, Expected, Kind};
+use super::conditions::{Exchange, Expected, Kept, Kind};
 use super::conversion::Conversion;
 use super::source::{VARIABLE, overlay};
 use crate::blackbox::proxy_url;
 use crate::import::nodes::{
     Refusal, duration, flag, given, list, mapping, required, text, text_of, texts,
 };
+use crate::import::secrets::has_secret;
 
 const SECOND_US: u64 = 1_000_000;
 const DAY_US: u64 = 86_400 * SECOND_US;
@@ -135,7 +136,10 @@ impl Conversion<'_> {
         let Some(client) = mapping(endpoint, "client")? else {
             return Ok(overlay(&[], endpoint.place()));
         };
-        self.ignore_other_keys(client, &format!("{keys} tunnel"));
+        self.ignore_other_keys(client, &format!("{keys} tunnel store-cookies"));
+        if flag(client, "store-cookies")? == Some(true) {
+            self.lose(client.place_of("store-cookies"), "store-cookies: each run begins without");
+        }
         for key in ["tunnel", "identity-aware-proxy"] {
             if given(client, key).is_some() {
                 self.lose(client.place_of(key), key);
@@ -154,8 +158,9 @@ impl Conversion<'_> {
         for condition in list(node, "conditions")? {
             let (text, place) = (text(condition)?, condition.place());
             match expected.add(text, exchange) {
-                Ok(None) => {}
-                Ok(Some(difference)) => self.note(place, &format!("differs: {difference}")),
+                Ok(Kept::Exactly) => {}
+                Ok(Kept::Differently(how)) => self.note(place, &format!("differs: {how}")),
+                Ok(Kept::Partly(missing)) => self.lose(place, missing),
                 Err(why) => {
                     is_status_lost |= text.contains("[STATUS]");
                     self.lose(place, &format!("this condition, because {why}"));
@@ -298,6 +303,9 @@ impl Conversion<'_> {
             Err(why) => return Err(Refusal::at(at, why)),
         };
         if let Some((user, password)) = login {
+            if password.is_empty() {
+                return Err(Refusal::at(at, "a proxy's user without a password may be a token"));
+            }
             let secret = self.secret(at, password, &format!("{name} proxy"), "this URL's password");
             proxy["username"] = user.into();
             proxy["password"] = json!({"secretRef": secret});
@@ -325,13 +333,16 @@ impl Conversion<'_> {
                 self.lose(at.place(), what);
             }
         }
-        Ok(match self.public_body(at, &body) {
-            Some(body) => body.into(),
-            None => {
-                let words = format!("{} body", endpoint.name);
-                json!({"secretRef": self.secret(at, &body, &words, "this whole body")})
-            }
-        })
+        if let Some(public) = self.public_body(at, &body) {
+            return Ok(public.into());
+        }
+        let secret = self.secret(at, &body, &format!("{} body", endpoint.name), "this whole body");
+        if endpoint.exchange.kind == Kind::Http {
+            return Ok(json!({"secretRef": secret}));
+        }
+        // A secret loses its final line break, but a protocol of lines needs it.
+        let end = ["\r\n", "\n"].into_iter().find(|end| body.ends_with(end)).unwrap_or_default();
+        Ok(format!("{}{end}", reference(&secret)).into())
     }
 
     /// A URL without credentials. Its login moves to the `options`.
@@ -344,16 +355,12 @@ impl Conversion<'_> {
         let name = endpoint.name;
         let (url, login) = split_login(at)?;
         if let Some((user, password)) = login {
-            let secret =
-                self.secret(at, password, &format!("{name} password"), "this URL's password");
-            let username = if password.is_empty() {
-                let secret = self.secret(at, user, &format!("{name} user"), "this URL's user");
-                json!({"secretRef": secret})
-            } else {
-                user.into()
-            };
-            options["auth"]["basic"] =
-                json!({"username": username, "password": {"secretRef": secret}});
+            // Many APIs take a key as the user's name, with any password.
+            for (field, value) in [("username", user), ("password", password)] {
+                let content = format!("this URL's decoded {field}");
+                let secret = self.secret(at, value, &format!("{name} {field}"), &content);
+                options["auth"]["basic"][field] = json!({"secretRef": secret});
+            }
         }
         let host_at = url.find("://").map_or(0, |at| at + 3);
         let path_at = url[host_at..].find(['/', '?']).map_or(url.len(), |at| host_at + at);
@@ -362,7 +369,9 @@ impl Conversion<'_> {
         for part in rest.split_inclusive(['?', '&']) {
             let (pair, joint) = part.split_at(part.trim_end_matches(['?', '&']).len());
             public += &match pair.split_once('=') {
-                Some((key, value)) if is_credential_name(key) && !value.is_empty() => {
+                Some((key, value))
+                    if is_credential_name(key) && !value.is_empty() || has_secret(value) =>
+                {
                     let content = format!("the decoded value of {key}");
                     let secret = self.secret(at, value, &format!("{name} {key}"), &content);
                     format!("{key}={}", reference(&secret))

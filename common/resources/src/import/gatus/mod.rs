@@ -21,6 +21,7 @@ use super::nodes::{Refusal, flag, given, labels, list, required, text, text_of, 
 use super::report::{Document, Imported};
 use super::secrets::has_secret;
 use crate::{Problem, STATUS_PAGE_PROBES_MAX, SourceFile, logo_url};
+use alerts::Alert;
 use conversion::{Conversion, has_word};
 use source::{Source, keys, overlay};
 
@@ -44,49 +45,58 @@ struct Service<'n> {
 /// Converts the files of one Gatus. Fails if they are not YAML, or contradict each other.
 pub fn import(files: &[SourceFile]) -> Result<Imported, Problem> {
     let source = Source::read(files)?;
-    let root = &source.root;
-    let mut conversion = Conversion::new(&source);
-    for place in &source.removed {
-        conversion
-            .note(*place, "Gatus removes this $ and its name (it has no defaults; $$ is a $)");
-    }
-    let mut services = Vec::new();
-    let mut incomplete = 0;
-    for key in ["endpoints", "external-endpoints", "suites"] {
-        let nodes = list(root, key).unwrap_or_else(|why| {
-            conversion.lose_setting(why.place, &why.message);
-            &[]
-        });
-        for node in nodes {
-            conversion.is_complete = true;
-            match conversion.convert(key, node) {
-                Ok(None) => conversion.note(node.place(), "ignored: an endpoint that is disabled"),
-                Ok(Some(service)) => {
-                    services.push(service);
-                    incomplete += usize::from(!conversion.is_complete);
-                }
-                Err(Refusal { place, message }) => {
-                    let name = text_of(node, "name").unwrap_or_default();
-                    let place = conversion.select(place);
-                    conversion.report.leave_out(&format!("{name:?}"), Refusal { place, message });
-                }
-            }
-        }
-    }
-    if !services.is_empty() {
-        let window = given(root, "maintenance").map(|node| conversion.window(node, "", &["*"]));
-        let page = conversion.status_page(&services);
-        for (what, result) in [("maintenance", window), ("the status page", Some(page))] {
-            if let Some(Err(why)) = result {
-                conversion.lose_setting(why.place, &format!("{what}: {}", why.message));
-            }
-        }
-    }
-    conversion.note_other_settings();
-    Ok(Imported { converted: services.len(), incomplete, ..conversion.finish() })
+    // A variable can turn out to hold a credential after its first use.
+    let mut trial = Conversion::new(&source);
+    trial.convert_all();
+    let mut conversion = trial.again();
+    let (converted, incomplete) = conversion.convert_all();
+    Ok(Imported { converted, incomplete, ..conversion.finish() })
 }
 
 impl Conversion<'_> {
+    /// Returns the number of converted endpoints, and how many of them are incomplete.
+    fn convert_all(&mut self) -> (usize, usize) {
+        let Source { root, unread, .. } = self.source;
+        for (place, note) in unread {
+            self.note(*place, note);
+        }
+        let mut services = Vec::new();
+        let mut incomplete = 0;
+        for key in ["endpoints", "external-endpoints", "suites"] {
+            let nodes = list(root, key).unwrap_or_else(|why| {
+                self.lose_setting(why.place, &why.message);
+                &[]
+            });
+            for node in nodes {
+                self.is_complete = true;
+                match self.convert(key, node) {
+                    Ok(None) => self.note(node.place(), "ignored: an endpoint that is disabled"),
+                    Ok(Some(service)) => {
+                        services.push(service);
+                        incomplete += usize::from(!self.is_complete);
+                    }
+                    Err(Refusal { place, message }) => {
+                        let name = text_of(node, "name").ok().filter(|name| !has_secret(name));
+                        let name = name.unwrap_or_default();
+                        let place = self.select(place);
+                        self.report.leave_out(&format!("{name:?}"), Refusal { place, message });
+                    }
+                }
+            }
+        }
+        if !services.is_empty() {
+            let window = given(root, "maintenance").map(|node| self.window(node, "", &["*"]));
+            let page = self.status_page(&services);
+            for (what, result) in [("maintenance", window), ("the status page", Some(page))] {
+                if let Some(Err(why)) = result {
+                    self.lose_setting(why.place, &format!("{what}: {}", why.message));
+                }
+            }
+        }
+        self.note_other_settings();
+        (services.len(), incomplete)
+    }
+
     /// Converts an item of the list with this key. Returns `None` if it is disabled.
     fn convert<'n>(&mut self, key: &str, node: &'n Node) -> Result<Option<Service<'n>>, Refusal> {
         if flag(node, "enabled")? == Some(false) {
@@ -98,6 +108,9 @@ impl Conversion<'_> {
         self.report.check_room(node)?;
         let title = text(required(node, "name")?)?;
         let group = text_of(node, "group")?;
+        if has_secret(title) || has_secret(group) {
+            return Err(Refusal::at(node, "its name or group has a URL with a credential"));
+        }
         let name = self.name(node, "probe", &format!("{group} {title}"));
         let check = match key {
             "endpoints" => self.endpoint(node, &name)?,
@@ -105,17 +118,29 @@ impl Conversion<'_> {
         };
         let mut probe = Document::new(ResourceKind::Probe, &name, None, check.spec);
         probe.metadata.display_name = Some(title.chars().take(DISPLAY_NAME_CHARS_MAX).collect());
-        probe.metadata.labels = labels(node, "extra-labels")?;
+        for (key, value) in labels(node, "extra-labels")? {
+            if self.is_private(&value) {
+                let what = format!("the label {key}, because it may contain a credential");
+                self.lose_setting(node.place_of("extra-labels"), &what);
+            } else {
+                probe.metadata.labels.insert(key, value);
+            }
+        }
         if !group.is_empty() {
             probe.metadata.labels.insert("group".to_owned(), group.to_owned());
         }
         let windows = list(node, "maintenance-windows")?;
-        self.alerts(node, check.interval_us, &mut probe)?;
+        let own_labels = probe.metadata.labels.clone();
+        let alerts = self.alerts(node)?;
+        self.add_alerts(&alerts, check.interval_us, &mut probe)?;
         self.add(node, &probe)?;
 
         let mut names = vec![name.clone()];
         if let Some(spec) = check.domain {
-            match self.domain(node, spec, &probe) {
+            let name = self.name(node, "probe", &format!("{name} domain"));
+            let mut domain = Document::new(ResourceKind::Probe, &name, None, spec);
+            domain.metadata.labels = own_labels;
+            match self.domain(node, domain, &alerts) {
                 Ok(name) => names.push(name),
                 Err(why) => self.lose(why.place, &format!("the domain's expiry: {}", why.message)),
             }
@@ -132,25 +157,19 @@ impl Conversion<'_> {
         Ok(Some(Service { node, name: title, group, probe: name }))
     }
 
-    /// Adds the probe of a domain, whose alerts take the routes of the probe `of` its endpoint.
+    /// Adds the probe of an endpoint's domain, which notifies all receivers of the endpoint.
     fn domain(
         &mut self,
         at: &Node,
-        mut spec: Value,
-        of: &Document<Value>,
+        mut probe: Document<Value>,
+        alerts: &[Alert],
     ) -> Result<String, Refusal> {
-        let name = self.name(at, "probe", &format!("{} domain", of.metadata.name));
-        let rules = of.spec["alerts"].as_array().into_iter().flatten().map(|alert| &alert["name"]);
-        let mut rules: Vec<&str> = rules.filter_map(Value::as_str).collect();
-        if rules.is_empty() {
-            rules.push("warning");
+        probe.spec["alerts"] = json!([{"warningFor": "0s"}, {"downFor": "1m"}]);
+        for alert in alerts {
+            self.add_route(alert, None, &mut probe)?;
         }
-        let warnings = rules.iter().map(|rule| json!({"warningFor": "0s", "name": rule}));
-        spec["alerts"] = warnings.chain([json!({"downFor": "1m"})]).collect();
-        let mut probe = Document::new(ResourceKind::Probe, &name, None, spec);
-        probe.metadata.labels.clone_from(&of.metadata.labels);
         self.add(at, &probe)?;
-        Ok(name)
+        Ok(probe.metadata.name)
     }
 
     fn window(&mut self, node: &Node, owner: &str, probes: &[&str]) -> Result<(), Refusal> {
@@ -188,7 +207,7 @@ impl Conversion<'_> {
             let url = text_of(&ui, key)?;
             let is_usable =
                 if key == "logo" { logo_url(url).is_ok() } else { url.starts_with("http") };
-            if is_usable && !has_secret(url) {
+            if is_usable && !self.is_private(url) {
                 spec[field] = url.into();
             } else if !url.is_empty() {
                 self.lose_setting(ui.place_of(key), &format!("{key} (expected an https:// URL)"));

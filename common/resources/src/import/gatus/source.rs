@@ -26,8 +26,8 @@ static DOLLAR: LazyLock<Regex> = LazyLock::new(|| {
 
 pub(super) struct Source<'f> {
     pub(super) root: Node,
-    /// The places of texts such as `${NAME:-default}` or `$1`, which Gatus removes.
-    pub(super) removed: Vec<Place>,
+    /// The parts that Gatus does not read, each with its note.
+    pub(super) unread: Vec<(Place, &'static str)>,
     /// The name of each file, and the number of lines before it.
     files: Vec<(&'f str, u32)>,
 }
@@ -35,7 +35,7 @@ pub(super) struct Source<'f> {
 impl<'f> Source<'f> {
     pub(super) fn read(files: &'f [SourceFile]) -> Result<Source<'f>, Problem> {
         let root = Node::new(Value::Mapping(Vec::new()), (1, 1));
-        let mut source = Source { root, removed: Vec::new(), files: Vec::new() };
+        let mut source = Source { root, unread: Vec::new(), files: Vec::new() };
         let (mut roots, mut room) = (Vec::new(), tree::Remaining::default());
         let mut before = 0u32;
         for file in files {
@@ -44,7 +44,10 @@ impl<'f> Source<'f> {
             let documents = tree::parse(&text, &mut room).map_err(|broken| {
                 source.problem((before.saturating_add(broken.line), broken.column), broken.message)
             })?;
-            roots.extend(documents.iter().map(|document| shift(document, before)));
+            let mut documents = documents.iter().map(|document| shift(document, before));
+            roots.extend(documents.next());
+            let note = "ignored: a further document, because Gatus reads only the first of a file";
+            source.unread.extend(documents.map(|document| (document.place(), note)));
             before = before.saturating_add(text.split(['\n', '\r']).count() as u32);
         }
         if let Some(odd) = roots.iter().find(|root| !matches!(&*root.value, Value::Mapping(_))) {
@@ -87,7 +90,8 @@ impl<'f> Source<'f> {
             });
             if !line.trim_start().starts_with('#') {
                 let line = before.saturating_add(number);
-                self.removed.extend(removed_at.map(|column| (line, column)));
+                let note = "Gatus removes this $ and its name (it has no defaults; $$ is a $)";
+                self.unread.extend(removed_at.map(|column| ((line, column), note)));
             }
         }
         replaced
