@@ -11,9 +11,13 @@ import subprocess
 import threading
 import time
 from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
 
 from scripting.mocks import Handler, Server
 
+# Both programs find a domain's registry in a list on this host.
+REGISTRY = "data.iana.org"
+DOMAIN_DAYS = {"lasting.test": 90, "ending.test": 9}
 HEALTHY = {"state": "UP", "ok": True, "n": 5, "items": [{"id": 1}, {"id": 2}], "error": None}
 
 
@@ -41,7 +45,8 @@ def make_certificates():
         command = ["openssl", "req", "-x509", "-days", str(days), *key, *files, *options]
         subprocess.run(command, check=True, capture_output=True)
 
-    leaf = ["-addext", "subjectAltName=IP:127.0.0.1", "-addext", "basicConstraints=CA:FALSE"]
+    names = f"subjectAltName=IP:127.0.0.1,DNS:{REGISTRY}"
+    leaf = ["-addext", names, "-addext", "basicConstraints=CA:FALSE"]
     make("ca", 900)
     make("untrusted", 90, *leaf)
     for name, days in [("long", 90), ("short", 2)]:
@@ -54,6 +59,14 @@ def with_tls(connection):
     return context.wrap_socket(connection, server_side=True)
 
 
+def rdap(name):
+    if name == "dns.json":
+        return {"version": "1.0", "services": [[["test"], [f"https://{REGISTRY}/rdap/"]]]}
+    end = datetime.now(UTC) + timedelta(days=DOMAIN_DAYS[name])
+    event = {"eventAction": "expiration", "eventDate": f"{end:%Y-%m-%dT%H:%M:%SZ}"}
+    return {"objectClassName": "domain", "ldhName": name, "events": [event]}
+
+
 class Web(Handler):
     def do_GET(self):
         state, sent = Now.state, self.read_body().decode()
@@ -62,6 +75,9 @@ class Web(Handler):
             self.websocket()
         elif self.path == "/moved":
             self.answer(302, headers=[("location", "/")])
+        elif self.path.startswith("/rdap/"):
+            content = [("content-type", "application/rdap+json")]
+            self.answer(200, json.dumps(rdap(self.path.split("/")[-1])).encode(), content)
         elif self.path == "/echo":
             echo = {name.lower(): value for name, value in self.headers.items()}
             echo.update(method=self.command, body=sent)
