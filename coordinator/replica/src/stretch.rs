@@ -3,6 +3,9 @@
 //! All time-outs between members are written for a round trip of up to 50 ms. Beyond that they grow
 //! in proportion to the round trip to the farthest member. So an election time-out is always at
 //! least ten round trips, which lets TCP repeat a lost packet several times.
+//!
+//! Most of the CPU time at rest goes into heartbeats: ten a second between members, and one from
+//! each prober. Fewer heartbeats would make a failover slower.
 
 use std::time::Duration;
 

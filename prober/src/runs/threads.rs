@@ -9,6 +9,10 @@
 //! Runs start on whole milliseconds, so that one wake-up starts several runs. A run that starts
 //! alone finds cold caches, and costs several times as much processor time. In larger groups, runs
 //! would wait for each other, and that wait would be measured as latency.
+//!
+//! For an interval of 10 s or more, a lane gets its slots up to 170 ms in advance. So a run can
+//! still start that long after its probe was changed. A lane waits through epoll, which must wake a
+//! thread, so a phase can be a fraction of a millisecond longer than curl or dig report.
 
 use std::collections::VecDeque;
 use std::io;

@@ -3,6 +3,16 @@
 //! Each kind has a file that implements [`Description`] for its message, and a row in the table
 //! below. The parser, the core and the commands ask the description, and do not list the kinds.
 //! `prober/src/kinds/` has the code that runs them.
+//!
+//! Some options of a probe need more than a field:
+//!
+//! - One that can contact a second host, as a redirect can, belongs in `second_host_option` and
+//!   `tls_use`.
+//! - One that can contain `$(target.address)` belongs in `templates`.
+//! - One that can contain `$(captures.NAME)` belongs in `texts` of
+//!   `common/resources/src/probe/http_request.rs`.
+//! - One that can contain `$(secrets.NAME)` belongs in `sent_texts` and `secret_fields`, and is
+//!   sent through `fill` of `prober/src/run/insert.rs`.
 
 mod browser;
 mod command;

@@ -14,6 +14,10 @@
 //!
 //! If all zones that count are silent, the other zones try the check. The silent prober keeps it
 //! until it succeeds in one of them.
+//!
+//! With `count: 1`, the check of a private address starts in the zone that joined first. With
+//! several zones, the check of a loopback target stays on the hosts where it has worked, until
+//! their probers are deleted.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;

@@ -1,7 +1,16 @@
 //! The rules in which command versions differ. All members must decide alike (rule R3), so a
 //! changed rule takes effect only when the cluster reaches its command version. The code asks
-//! `State::follows` at each place where it decides differently. CONTRIBUTING.md says when a rule
-//! may go.
+//! `State::follows` at each place where it decides differently.
+//!
+//! A rolling upgrade works only from the last release, so the core has two sets of rules: that
+//! release's, and today's. Once a rule's command version is released, remove the `Rule`, the code
+//! of the old behaviour, its `last_release` files and its recorded logs. The data of older releases
+//! still opens: `cluster/upgrade/older_stores.rs` converts its records, and the last entries of its
+//! log are replayed under today's rules.
+//!
+//! Keep an old rule only if that replay would otherwise lose user data, or leave a page open. Write
+//! that reason beside the rule, and test it in `coordinator/core/tests/older_stores.rs`. Move the
+//! rule's code from `last_release` to a module whose name begins with `older_`.
 
 macro_rules! rules {
     ($($(#[$doc:meta])* $name:ident = $version:literal;)*) => {

@@ -3,6 +3,9 @@
 //! A pause is usual while the service was quiet at about the same time one cycle earlier. The cycle
 //! is a week, or for a shorter past a day or an hour. So an office's service may rest at night, but
 //! not at noon.
+//!
+//! A service with about one request a minute may pause for a day, or for twice its longest pause,
+//! but at most for a week.
 
 use probity_proto::times::{DAY_US, HOUR_US, MINUTE_US};
 

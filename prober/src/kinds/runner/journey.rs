@@ -2,6 +2,11 @@
 //!
 //! Each text of the report loses its secrets before it is cut. The message names the failed test
 //! first, because a row and a pager show only its start.
+//!
+//! A run is missed if it never contacted its target. A failed run is also missed if it differs from
+//! `playwright test` in a way that can explain the failure: it lacks a configuration or a file,
+//! could not connect without the proxy, or replaced the `baseURL` of a separate site. But it is
+//! always bad if a request to the target got no response, or a status of 500 or more.
 
 use std::time::Duration;
 

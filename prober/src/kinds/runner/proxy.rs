@@ -6,6 +6,9 @@
 //!
 //! Some libraries, such as axios 1.7, ask for `GET https://host/` without a tunnel. The proxy then
 //! speaks TLS to the host itself.
+//!
+//! In that case, the proxy verifies the certificate with the authorities of its own host, and
+//! ignores the library's TLS options.
 
 use std::io;
 use std::time::Duration;

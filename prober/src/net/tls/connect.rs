@@ -1,5 +1,10 @@
 //! Makes the TLS handshake of a run: chooses the library, reports what the server showed, and
 //! decides whether another try with OpenSSL may help.
+//!
+//! If a server asks for a second handshake, only a request without side effects is sent again with
+//! OpenSSL. So a request such as `POST` uses OpenSSL as a precaution if the server speaks TLS 1.2
+//! and HTTP/1.1. A TCP dialogue is not repeated once it has sent something over TLS: that run can
+//! be bad, and the next runs use OpenSSL.
 
 use std::io;
 use std::sync::Arc;

@@ -10,6 +10,9 @@
 //! A gateway is lost if it does not respond to ARP, or no longer responds to a ping or a connection
 //! to port 53. A refused connection is a response. A name server is lost if it no longer answers a
 //! query for the root zone, or returns `SERVFAIL`. Each test has three attempts of one second.
+//!
+//! While a name server works, a failed lookup counts against the target, and `NXDOMAIN` always
+//! does.
 
 pub(super) mod routes;
 mod witness;

@@ -5,6 +5,9 @@
 //!
 //! A step waits for a clear choice, unless it is a member of a parallel step that begins after the
 //! others.
+//!
+//! A choice is clear if each target has a verdict that its runs since the last undo confirm,
+//! between one and `max` hosts match, and none of them would reject the fault.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

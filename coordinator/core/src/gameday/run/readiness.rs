@@ -1,5 +1,10 @@
 //! Decides whether a step may inject its faults. A step can be measured only if the earlier steps
 //! are judged, its probes have data, and the outage that it should cause is not there already.
+//!
+//! A step waits for data up to the wait limit, and for the previous step up to the longest limit in
+//! `expect` or the wait limit. A step that should page waits up to `maxDuration` until its alert
+//! has cooled down. With `notifications`, the first fault waits for two good runs of each probe
+//! that should fail, and is injected anyway at the wait limit.
 
 use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;

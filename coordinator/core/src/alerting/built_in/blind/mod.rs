@@ -3,6 +3,10 @@
 //!
 //! A check that goes blind later gets a further alert, called a wave. A pager would drop an update
 //! of an alert that a person has acknowledged.
+//!
+//! Waves are at least five minutes apart, or one minute if the earlier alerts have resolved. A
+//! check joins the open alert instead if its probers, network or source were already unavailable
+//! when that alert fired.
 
 mod audiences;
 

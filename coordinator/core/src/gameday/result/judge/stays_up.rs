@@ -4,6 +4,9 @@
 //! `maxErrors` replaces that limit for the errors that it counts. It permits neither hanging
 //! requests nor an outage that begins after the undo. Errors that outlast the fault count too.
 //! If they are within the limit, but go on when the game day stops waiting, the line is unknown.
+//!
+//! Repeated errors in a zone are two consecutive bad runs, three that are close together, or at
+//! least four that make up 2 % of its runs.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,9 @@
 //! Judges the expectations that something does not happen. Each needs runs as evidence, because
 //! nothing happens to a probe that does not run.
+//!
+//! So a line is unknown if a target had no run during a fault, missed most of its runs, or was
+//! temporarily without data. The runs of an unhealthy prober count as missed, including those from
+//! before its problem was detected.
 
 use std::collections::BTreeMap;
 
