@@ -4,15 +4,19 @@ use probity_proto::v1::body_assertion::Assertion;
 use probity_proto::v1::check_kind::Kind;
 use probity_proto::v1::resource::Spec;
 use probity_resources::proposal::{
-    Content, Options, Proposal, Sample, Subject, is_only_script, propose,
+    Audience, Content, Options, Proposal, Sample, Subject, is_only_script, propose,
 };
 
 use crate::short_forms::{parse_text, probe_in};
 
 fn proposed(samples: &[Sample]) -> Proposal {
     let subject = Subject::parse("www.acme.test").unwrap();
-    let options =
-        Options { name: "007".into(), slo: Some("99.9%".into()), one_prober: true, zone: None };
+    let options = Options {
+        name: "007".into(),
+        slo: Some("99.9%".into()),
+        one_prober: true,
+        ..Options::default()
+    };
     let proposal = propose(&subject, samples, &options);
     assert!(probe_in(&proposal.yaml).secrets.is_empty());
     proposal
@@ -140,8 +144,12 @@ fn slo_pages_only_after_ten_bad_runs_of_each_prober() {
     for (target, one_prober, bad_runs) in
         [("nas.lan", true, 10), ("nas.lan", false, 30), ("shop.test", true, 10)]
     {
-        let options =
-            Options { name: "shop".into(), slo: Some("99.9%".into()), one_prober, zone: None };
+        let options = Options {
+            name: "shop".into(),
+            slo: Some("99.9%".into()),
+            one_prober,
+            ..Options::default()
+        };
 
         let yaml = propose(&Subject::parse(target).unwrap(), &[good("")], &options).yaml;
 
@@ -301,6 +309,19 @@ fn port_of_mysql_gets_one_sample_and_a_warning() {
 
     assert!(note.contains("max_connect_errors"), "{note}");
     assert!(subject.allows_only_one_sample());
+}
+
+#[test]
+fn note_about_a_denial_advises_what_its_audience_can_use() {
+    let subject = Subject::parse("a.test").unwrap();
+    for (audience, advice) in [(Audience::Terminal, "-u USER"), (Audience::Browser, "Credentials")]
+    {
+        let options = Options { audience, ..Options::default() };
+
+        let note = propose(&subject, &[Sample { status: 401, ..good("") }], &options).note.unwrap();
+
+        assert!(note.contains(advice), "{note}");
+    }
 }
 
 #[test]

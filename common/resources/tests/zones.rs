@@ -13,8 +13,12 @@ fn placed(keys: &str) -> String {
 }
 
 fn proposed(target: &str) -> String {
-    let options =
-        Options { name: "a".into(), slo: Some("99.9%".into()), one_prober: true, zone: None };
+    let options = Options {
+        name: "a".into(),
+        slo: Some("99.9%".into()),
+        one_prober: true,
+        ..Options::default()
+    };
     propose(&Subject::parse(target).unwrap(), &[], &options).yaml
 }
 
@@ -94,7 +98,7 @@ fn private_target_stays_in_the_zone_in_which_it_has_succeeded() {
         ("localhost:80", &good, ""),
     ] {
         let zone = Some("a], b".to_owned());
-        let options = Options { name: "a".into(), slo: None, one_prober: true, zone };
+        let options = Options { name: "a".into(), one_prober: true, zone, ..Options::default() };
 
         let yaml = propose(&Subject::parse(target).unwrap(), samples, &options).yaml;
 

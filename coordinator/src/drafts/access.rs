@@ -4,7 +4,7 @@
 //! A credential becomes a secret whose `.allow` file has the route of the finished probe. So the
 //! editor sends these fields only together with a trial or a save, and never gets them back.
 
-use probity_proto::secret_refs::is_credential_name;
+use probity_proto::secret_refs::{self, is_credential_name};
 use probity_proto::secret_uses::{Destinations, SecretUses};
 use probity_proto::text::json_safe;
 use probity_proto::v1::Resource;
@@ -16,12 +16,12 @@ use serde_json::{Value, json};
 use tonic::Status;
 
 use super::parse;
-use super::settings::{self, HEADERS, STATUS, get, lacks, list, set, trust_path};
+use super::settings::{self, HEADERS, lacks, set, trust_path};
 use super::yaml;
 use crate::form_secrets::{self, NewSecret};
 
 /// The statuses with which a server rejects a credential.
-const DENIALS: [u32; 2] = [401, 403];
+const DENIALS: [&str; 2] = ["401", "403"];
 
 /// What a probe needs to reach its target. An empty field keeps what the definition has.
 #[derive(Default, Deserialize, JsonSchema)]
@@ -54,17 +54,17 @@ pub(crate) fn write(
     if !access.ca.trim().is_empty() {
         write_authority(&mut document["spec"], access.ca.trim())?;
     }
-    let has_credential = [&access.secret, &access.username, &access.header]
+    let is_typed = [&access.secret, &access.username, &access.header]
         .iter()
         .any(|field| !field.trim().is_empty());
-    if has_credential {
+    if is_typed {
         settings::read(&document).headers.ok_or_else(|| lacks("for a token or a password"))?;
         write_credential(&mut document["spec"], &access, &name)?;
     }
     let document = parse::probe(&json_safe(&document.to_string()))?;
     let definition = yaml::rewrite(definition, &document);
     let probe = parse::one(ResourceKind::Probe, namespace, &definition)?;
-    if !has_credential {
+    if !is_typed {
         return Ok(Protected { definition, probe, secret: None });
     }
     let to = destinations(&probe, &name)?;
@@ -101,21 +101,31 @@ fn write_credential(spec: &mut Value, access: &ProbeAccess, name: &str) -> Resul
         }
         _ => return Err(Status::invalid_argument("enter a user name or a header, but not both")),
     }
-    // The proposal accepts a denial only because it had no credential.
-    remove_denials(spec);
     Ok(())
 }
 
-/// Removes 401 and 403 from the accepted statuses, unless the probe expects nothing else. Returns
-/// whether it has removed one.
-fn remove_denials(spec: &mut Value) -> bool {
-    let mut codes = list(spec, STATUS).to_vec();
-    codes.retain(|code| !DENIALS.iter().any(|denial| code == denial));
-    if codes.is_empty() || codes.len() == list(spec, STATUS).len() {
-        return false;
+/// Removes 401 and 403 from the accepted statuses of a request, and returns whether it had one. A
+/// request that accepts no success tests the denial itself, so it keeps them.
+fn remove_denials(request: &mut Value) -> bool {
+    let Some(Value::Array(codes)) = request.pointer_mut("/expect/status") else { return false };
+    let word = |code: &Value| code.as_str().map_or_else(|| code.to_string(), str::to_owned);
+    let count = codes.len();
+    if codes.iter().any(|code| word(code).starts_with(['2', '3'])) {
+        codes.retain(|code| !DENIALS.contains(&word(code).as_str()));
     }
-    set(spec, STATUS, Some(codes.into()));
-    true
+    codes.len() < count
+}
+
+/// Whether a request has a login, or a header with a credential or a secret.
+fn has_credential(request: &Value) -> bool {
+    let is_secret = |value: &Value| value.as_str().map_or(value.is_object(), has_reference);
+    let mut headers = request["headers"].as_object().into_iter().flatten();
+    !request["auth"].is_null()
+        || headers.any(|(name, value)| is_credential_name(name) || is_secret(value))
+}
+
+fn has_reference(text: &str) -> bool {
+    secret_refs::names(text).next().is_some()
 }
 
 /// Where the probe sends the secret `name`. The `.allow` file permits only that.
@@ -139,17 +149,17 @@ fn destinations(probe: &Resource, name: &str) -> Result<Destinations, Status> {
     Ok(to)
 }
 
-/// The definition for a trial that fails if the target rejects the probe's credential. `None` if
+/// The definition of a probe that fails if the target rejects its credential. `None` if
 /// `definition` does that already, sends no credential, or is invalid.
 pub(crate) fn without_denials(definition: &str) -> Option<String> {
     let mut document = parse::probe(definition).ok()?;
-    let http = &document["spec"]["http"];
-    let mut headers = http["headers"].as_object().into_iter().flatten();
-    let is_sent = !http["auth"].is_null() || headers.any(|(name, _)| is_credential_name(name));
-    if !is_sent || !remove_denials(&mut document["spec"]) {
+    let has_key_in_url = document["spec"]["target"].as_str().is_some_and(has_reference);
+    let http = document.pointer_mut("/spec/http")?;
+    let is_sent = has_key_in_url || has_credential(http);
+    if !is_sent || !remove_denials(http) {
         return None;
     }
-    Some(json_safe(&document.to_string()))
+    Some(yaml::rewrite(definition, &document))
 }
 
 #[cfg(test)]
@@ -173,13 +183,38 @@ mod tests {
             let written = write("shop", DEFINITION, access(fields)).expect("a probe");
 
             let secret = written.secret.expect("a secret");
-            let http = &parse::document_of(&written.probe)["spec"]["http"];
+            let strict = without_denials(&written.definition).expect("a change");
+            let http = &parse::probe(&strict).expect("a probe")["spec"]["http"];
             assert_eq!(http.pointer(path), Some(&json!({"secretRef": secret.name})));
             assert_eq!(http["expect"]["status"], json!(["2xx"]));
             let steps = secret.steps("a host", "it").join("\n");
             assert!(steps.contains(r#"{namespaces: ["shop"], hosts: ["a.test"]}"#), "{steps}");
             assert!(steps.ends_with("#!route a.test:8443"), "{steps}");
             assert!(!(written.definition + &steps).contains("s3cret"));
+        }
+    }
+
+    #[test]
+    fn denial_is_not_good_with_any_credential_unless_the_probe_tests_it() {
+        for (target, fields, statuses, left) in [
+            ("", "auth: {bearer: {secretRef: a}}", "2xx, 401", Some(json!(["2xx"]))),
+            ("", "headers: {X-Shop: $(secrets.a)}", "'403', 200", Some(json!([200]))),
+            ("", "headers: {X-Shop: {secretRef: a}}", "200, 401, 403", Some(json!([200]))),
+            ("?key=$(secrets.a)", "method: GET", "2xx, 401", Some(json!(["2xx"]))),
+            ("", "headers: {X-Shop: a}", "2xx, 401", None),
+            ("", "auth: {bearer: {secretRef: a}}", "403, 404", None),
+        ] {
+            let definition = format!(
+                "apiVersion: probity/v1\nkind: Probe\nmetadata: {{name: a}}\nspec:\n  \
+                 target: 'https://a.test/{target}'\n  http:\n    {fields}\n    \
+                 expect: {{status: [{statuses}]}}\n"
+            );
+            parse::probe(&definition).expect("a probe");
+
+            let strict = without_denials(&definition).map(|text| parse::probe(&text).expect("one"));
+
+            let found = strict.map(|document| document["spec"]["http"]["expect"]["status"].clone());
+            assert_eq!(found, left, "{definition}");
         }
     }
 

@@ -15,7 +15,7 @@ const BODY: &[&str] = &["http", "expect", "body"];
 pub(super) const HEADERS: &[&str] = &["http", "headers"];
 const METHOD: &[&str] = &["http", "method"];
 const SIZE: &[&str] = &["http", "expect", "size"];
-pub(super) const STATUS: &[&str] = &["http", "expect", "status"];
+const STATUS: &[&str] = &["http", "expect", "status"];
 const TITLE: &[&str] = &["http", "expect", "title"];
 
 /// Reads the settings that a probe of this kind has.
@@ -210,11 +210,11 @@ pub(super) fn trust_path(spec: &Value) -> Option<Vec<&'static str>> {
     Some(vec![kind, "tls", "skipVerify"])
 }
 
-pub(super) fn get<'a>(value: &'a Value, path: &[&str]) -> &'a Value {
+fn get<'a>(value: &'a Value, path: &[&str]) -> &'a Value {
     path.iter().fold(value, |value, key| &value[key])
 }
 
-pub(super) fn list<'a>(spec: &'a Value, path: &[&str]) -> &'a [Value] {
+fn list<'a>(spec: &'a Value, path: &[&str]) -> &'a [Value] {
     get(spec, path).as_array().map_or(&[], Vec::as_slice)
 }
 

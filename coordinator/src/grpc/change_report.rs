@@ -16,6 +16,7 @@ use probity_proto::ResourceKind;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use probity_proto::{key, zone};
+use probity_resources::proposal::Audience;
 use probity_resources::{ParsedResource, Problem};
 use probity_rpc::v1::{AppliedChange, ProblemMessage};
 
@@ -179,6 +180,7 @@ pub(super) fn maintenance_note(
     change: &Change<'_>,
     resource: &Resource,
     window: &str,
+    audience: Audience,
 ) -> String {
     let Selected { probes, slos } = maintenance::selected(state, change, resource);
     let count = |count: usize, what: &str| match count {
@@ -193,7 +195,13 @@ pub(super) fn maintenance_note(
         false => counts.join(" and "),
     };
     let dependents = dependents_note(state, resource);
-    format!("maintenance {}: {window}; selects {selects}{dependents}", resource.name)
+    match audience {
+        Audience::Terminal => {
+            format!("maintenance {}: {window}; selects {selects}{dependents}", resource.name)
+        }
+        // The window has its times in UTC, and the page shows them in the viewer's zone.
+        Audience::Browser => format!("It selects {selects}{dependents}"),
+    }
 }
 
 /// Says what becomes of the probes that depend on those of a maintenance. It only counts the probes
@@ -260,8 +268,16 @@ pub(super) fn silent_notes(
     change: &Change<'_>,
     resource: &Resource,
     answers: &Answers,
+    audience: Audience,
 ) -> Vec<Note> {
-    let rules = reach::of_resource(state, change, resource, answers);
+    let mut rules = reach::of_resource(state, change, resource, answers);
+    if audience == Audience::Browser {
+        // The form for a receiver also adds a route for all alerts.
+        let unrouted = rules.iter_mut().filter(|rule| rule.receivers.is_empty());
+        for obstacle in unrouted.filter_map(|rule| rule.obstacle.as_mut()) {
+            "add a receiver under “Alerting”".clone_into(&mut obstacle.fix);
+        }
+    }
     let mut notes = reach::silent_rules(resource, &rules);
     notes.extend(reach::dead_route(state, change, resource).map(Note::from));
     notes.extend(dependencies::warnings(state, change, resource, |of| of == resource.namespace));

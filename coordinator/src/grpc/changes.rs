@@ -68,7 +68,9 @@ impl OperatorService {
     fn note_publications(&self, mut reply: ApplyReply) -> ApplyReply {
         let kept = reply.changes.iter().filter(|change| change.action != "deleted");
         let keys = kept.flat_map(|change| &change.key);
-        let mut pages = keys.filter(|key| key.kind == ResourceKind::StatusPage);
+        // The demo starts without advice about its own page, whose preview has that.
+        let is_of_demo = |key: &ResourceKey| self.config.is_demo && key.name == "demo";
+        let mut pages = keys.filter(|key| key.kind == ResourceKind::StatusPage && !is_of_demo(key));
         for ResourceKey { namespace, name, .. } in pages.by_ref().take(PUBLICATIONS_MAX) {
             let state = self.config.publication(namespace, name).describe(namespace, name);
             reply.notes.push(format!("status page {name} {state}"));

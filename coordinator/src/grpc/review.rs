@@ -24,6 +24,7 @@ use probity_proto::v1::command::Op;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use probity_replica::Draft;
+use probity_resources::proposal::Audience;
 use probity_resources::{Parsed, ParsedResource, Problem};
 use probity_rpc::access::Caller;
 use probity_rpc::v1::*;
@@ -336,6 +337,7 @@ impl Review {
         if self.next == 0 {
             self.found.extend(owned_slos::review(state, &mut self.change));
         }
+        let audience = if self.from_browser { Audience::Browser } else { Audience::Terminal };
         while let Some(new) = self.change.puts.get(self.next) {
             self.found.extend(admission::put_problems(state, &self.change, new));
             self.found.extend(fault_rights::of_put(state, &self.caller, new));
@@ -343,7 +345,8 @@ impl Review {
             self.found.extend(self.unusable.review(state, &self.change, &self.sources, self.next));
             let note = self.windows.get(&self.next).map(|if_new| {
                 let stored = stored_window(state, new, Timestamp::now());
-                maintenance_note(state, &self.change, new, stored.as_ref().unwrap_or(if_new)).into()
+                let window = stored.as_ref().unwrap_or(if_new);
+                maintenance_note(state, &self.change, new, window, audience).into()
             });
             if let Some(note) = note.or_else(|| slo_note(state, &self.change, new)) {
                 self.notes.insert(self.next, note);
@@ -363,7 +366,7 @@ impl Review {
                 )
             ) {
                 let answers = self.answers.get_or_insert_with(|| Answers::of(state));
-                self.silent.extend(silent_notes(state, &self.change, new, answers));
+                self.silent.extend(silent_notes(state, &self.change, new, answers, audience));
             }
             // Without a dry run, the changes come from the result of the committed command.
             if self.dry_run {

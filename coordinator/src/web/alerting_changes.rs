@@ -59,13 +59,7 @@ impl Change for MaintenanceStart {
             (on_leader!(on.plan_maintenance(asked, by)).await?, Some("It is planned.".to_owned()))
         };
         let name = reply.changes.into_iter().find_map(|change| change.key).map(|key| key.name);
-        // The note has its times in UTC, and the page shows them in the viewer's zone.
-        let without_times = |note: String| match note.split_once("; selects ") {
-            Some((_, selected)) => format!("It selects {selected}"),
-            None => note,
-        };
-        let notes = reply.notes.into_iter().map(without_times).collect();
-        Ok(Changed { name, message, notes, ..Changed::default() })
+        Ok(Changed { name, message, notes: reply.notes, ..Changed::default() })
     }
 }
 

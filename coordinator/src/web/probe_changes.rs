@@ -32,19 +32,6 @@ pub(super) fn all() -> [Post; 7] {
     ]
 }
 
-/// Where a note for the command line begins to advise flags or YAML, and what a user of the forms
-/// does instead.
-const ADVICE: [(&str, &str); 3] = [
-    (", repeat `probity add` with -u ", ", enter a token or a password under “Credentials”."),
-    (" as PEM into ", " under “Private certificate authority”."),
-    ("; apply a Receiver and a Route ", ". Add a receiver under “Alerting”."),
-];
-
-fn for_browser(note: &str) -> String {
-    let replace = |(start, own): (&str, &str)| Some(format!("{}{own}", note.split_once(start)?.0));
-    ADVICE.into_iter().find_map(replace).unwrap_or_else(|| note.to_owned())
-}
-
 impl Change for TargetLook {
     const METHOD: &str = "ProposeProbe";
     const EXAMPLE: (&str, &str) =
@@ -58,7 +45,7 @@ impl Change for TargetLook {
         let lines = proposed.definition.split_inclusive('\n');
         let definition = lines.skip_while(|line| line.starts_with('#')).collect();
         let draft = ProbeDraft { definition, ..ProbeDraft::default() }.make(on, by).await?;
-        let notes = proposed.note.lines().map(|line| for_browser(&printable(line))).collect();
+        let notes = proposed.note.lines().map(|line| printable(line).into_owned()).collect();
         let message = Some(printable(&proposed.summary).into_owned());
         Ok(Changed { message, notes, ..draft })
     }
@@ -83,17 +70,10 @@ impl Change for ProbeTrial {
 
     async fn make(self, on: &Shared, by: Author) -> Result<Changed, Status> {
         let ProbeTrial { namespace, definition } = self;
-        let typed = definition.clone();
-        let strict = on.operator.parsing.run(&by.0.caller.name, move || without_denials(&typed));
-        let strict = strict.await.map_err(Status::internal)?;
-        let accepts_denial = strict.is_some();
-        let asked = TryProbeRequest { namespace, definition: strict.unwrap_or(definition) };
+        let (definition, note) = reject_denials(on, &by, definition).await?;
+        let asked = TryProbeRequest { namespace, definition };
         let mut answer = describe_trial(on, on_leader!(on.try_probe(asked, by)).await?).await?;
-        if accepts_denial {
-            let advice = "Remove 401 and 403 from the status codes, or the saved probe counts a \
-                          rejected credential as good.";
-            answer.notes.push(advice.to_owned());
-        }
+        answer.notes.extend(note);
         Ok(answer)
     }
 }
@@ -135,6 +115,7 @@ impl Change for ProbeEdit {
 
     async fn make(self, on: &Shared, by: Author) -> Result<Changed, Status> {
         let ProbeEdit { namespace, definition, name, version: updated_at_us } = self;
+        let (definition, note) = reject_denials(on, &by, definition).await?;
         let asked = SaveProbeRequest {
             request_id: request_id(),
             namespace,
@@ -149,7 +130,7 @@ impl Change for ProbeEdit {
             message: Some(format!("Saved {}.", key.name)),
             page: Some(on.sub_path.join(&format!("/probes/{}/{}", key.namespace, key.name))),
             name: Some(key.name),
-            notes: reply.notes.iter().map(|note| for_browser(note)).collect(),
+            notes: note.into_iter().chain(reply.notes).collect(),
             ..Changed::default()
         })
     }
@@ -172,6 +153,21 @@ impl Change for ProbeDeletion {
             ..Changed::default()
         })
     }
+}
+
+/// Makes a probe with a credential fail if its target rejects that. Also returns a note if this has
+/// changed the definition.
+async fn reject_denials(
+    on: &Shared,
+    (by, _): &Author,
+    typed: String,
+) -> Result<(String, Option<String>), Status> {
+    const NOTE: &str = "The probe sends a credential, so 401 and 403 do not count as good.";
+    let rewrite = move || match without_denials(&typed) {
+        Some(definition) => (definition, Some(NOTE.to_owned())),
+        None => (typed, None),
+    };
+    on.operator.parsing.run(&by.caller.name, rewrite).await.map_err(Status::internal)
 }
 
 async fn describe_trial(on: &Shared, reply: TrialReply) -> Result<Changed, Status> {

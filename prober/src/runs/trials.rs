@@ -12,7 +12,7 @@ use probity_proto::text::shorten;
 use probity_proto::v1::prober_message::Message;
 use probity_proto::v1::trial_result::Outcome;
 use probity_proto::v1::{ProberMessage, ProposedProbe, TrialOrder, TrialResult};
-use probity_resources::proposal::{Options, Proposal, Subject, propose};
+use probity_resources::proposal::{Audience, Options, Proposal, Subject, propose};
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio::sync::mpsc::WeakSender;
@@ -119,19 +119,20 @@ async fn propose_probe(
 ) -> Result<ProposedProbe, String> {
     let subject = Subject::parse(&order.target)?;
     let name = CheckName::parse(&order.check).ok_or("the order names no probe")?.probe.to_owned();
-    let options =
-        Options { name, slo: None, one_prober: order.one_prober, zone: order.zone.clone() };
+    let options = Options {
+        name,
+        slo: None,
+        one_prober: order.one_prober,
+        zone: order.zone.clone(),
+        audience: Audience::Browser,
+    };
     let (subject, samples) = look(context, "", &subject).await;
     let mut proposal = propose(&subject, &samples, &options);
     if let Some(untrusted) = samples.iter().find(|sample| sample.is_untrusted) {
         let failure = shorten(untrusted.failure.as_deref().unwrap_or_default(), FAILURE_CHARS_MAX);
-        let field = match subject.kind().key() {
-            "tls" => "tls.ca".to_owned(),
-            kind => format!("{kind}.tls.ca"),
-        };
         let mut note = format!(
-            "{failure}\nFor a self-signed device, tick \"Accept any certificate\", or paste its \
-             CA's certificate as PEM into {field}."
+            "{failure}\nFor a self-signed device, tick “Accept any certificate”, or paste its \
+             CA's certificate under “Private certificate authority”."
         );
         if let Some(full) = propose_for_untrusted(context, &subject, &options).await {
             proposal.yaml = full.yaml;

@@ -147,11 +147,9 @@ impl Demo {
     }
 }
 
-/// Whether a note of `apply` asks for work on the demo's own resources: a test of the receiver,
-/// which this process serves, or the publication of the status page.
-pub(super) fn is_about_own_setup(note: &str) -> bool {
+/// Whether a note of `apply` asks for a test of the demo's receiver, which this process serves.
+pub(super) fn asks_for_pager_test(note: &str) -> bool {
     note.contains("receiver test demo-pager -n default`")
-        || note.starts_with("status page demo is not public")
 }
 
 /// A webhook receiver that prints each notification.

@@ -179,7 +179,7 @@ impl Resources {
         }
         let mut reply = sent?;
         if self.is_demo {
-            reply.notes.retain(|note| !demo::is_about_own_setup(note));
+            reply.notes.retain(|note| !demo::asks_for_pager_test(note));
         }
         apply::accepted(&reply)?;
         Ok(reply)

@@ -91,6 +91,16 @@ impl Sample {
     }
 }
 
+/// Who reads a note. Its advice names only what that reader can use.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Audience {
+    /// A user of commands and files.
+    #[default]
+    Terminal,
+    /// A user of the forms on the web pages.
+    Browser,
+}
+
 /// What the user has chosen.
 #[derive(Debug, Clone, Default)]
 pub struct Options {
@@ -102,6 +112,8 @@ pub struct Options {
     pub one_prober: bool,
     /// The zone in which the samples were taken, if that is known.
     pub zone: Option<String>,
+    /// Who reads the notes.
+    pub audience: Audience,
 }
 
 impl Options {
@@ -169,7 +181,7 @@ pub fn propose(subject: &Subject, samples: &[Sample], options: &Options) -> Prop
         draft.summary.push(format!("must have a record of type {record_type}"));
     }
     if subject.parts.kind == ProbeKind::Http {
-        draft.add_http(subject, &good);
+        draft.add_http(subject, &good, options.audience);
     }
     if is_domain {
         draft.add_domain_alerts();
@@ -297,7 +309,7 @@ impl Draft {
         self.summary.push("alerts when it ends soon or is on hold".to_owned());
     }
 
-    fn add_http(&mut self, subject: &Subject, good: &[&Sample]) {
+    fn add_http(&mut self, subject: &Subject, good: &[&Sample], audience: Audience) {
         if subject.has_key_in_query() {
             self.notes.push(
                 "The URL seems to hold a key: move it to the file NAME in the secrets directory, \
@@ -310,11 +322,7 @@ impl Draft {
         }
         if let Some(Sample { status, .. }) = good.iter().find(|sample| sample.status >= 400) {
             self.add(format!("  expect: {{status: [2xx, {status}]}}"));
-            self.notes.push(format!(
-                "Access was denied, so {status} counts as good. To test the page itself, repeat \
-                 `probity add` with -u USER:PASSWORD or -H 'Authorization: Bearer TOKEN'. In an \
-                 editor, set http.auth and remove {status} from http.expect.status."
-            ));
+            self.notes.push(denial_note(*status, audience));
             return;
         }
         if good.len() < GOOD_RUNS_MIN && !good.iter().any(|sample| sample.is_sick()) {
@@ -388,6 +396,18 @@ impl Draft {
         };
         self.summary.push(format!("alerts when {when}"));
     }
+}
+
+/// Says that a denial counts as good, and how to add a credential.
+fn denial_note(status: u16, audience: Audience) -> String {
+    let advice = match audience {
+        Audience::Terminal => format!(
+            "repeat `probity add` with -u USER:PASSWORD or -H 'Authorization: Bearer TOKEN'. In an \
+             editor, set http.auth and remove {status} from http.expect.status"
+        ),
+        Audience::Browser => "enter a token or a password under “Credentials”".to_owned(),
+    };
+    format!("Access was denied, so {status} counts as good. To test the page itself, {advice}.")
 }
 
 /// Says what follows from a rejection that counts as good, and how to avoid it.

@@ -10,7 +10,7 @@ use futures_util::StreamExt;
 use probity_prober::ProbeContext;
 use probity_prober::kinds::ContextConfig;
 use probity_prober::policy::AddressPolicy;
-use probity_resources::proposal::{GUESSED_HTTPS, Options, Sample, Subject, propose};
+use probity_resources::proposal::{Audience, GUESSED_HTTPS, Options, Sample, Subject, propose};
 use probity_rpc::v1::SourceFile;
 use serde::Serialize;
 use serde_json::Value;
@@ -130,6 +130,7 @@ impl Planner<'_> {
             slo: self.new.slo.clone(),
             one_prober: self.around.is_one_host,
             zone: self.around.zone.clone(),
+            audience: Audience::Terminal,
         }
     }
 
