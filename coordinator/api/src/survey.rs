@@ -13,8 +13,8 @@ use probity_core::admission::Change;
 use probity_core::alerting::Unnotified;
 use probity_core::alerting::incidents::dependencies;
 use probity_core::alerting::reach::{self, Answers};
-use probity_proto::ResourceKind;
 use probity_proto::v1::Resource;
+use probity_proto::{ResourceKind, key};
 
 use crate::incremental::{StateReader, fold, fold_kind};
 use crate::problems::{FirstLines, Found};
@@ -38,6 +38,8 @@ struct Routing {
     scope: Scope,
     answers: Answers,
     silent: FirstLines,
+    /// The alerts in namespaces without any route, and the last of these namespaces.
+    unrouted: (FirstLines, Option<String>),
     dead: FirstLines,
     unnotified: Unnotified,
 }
@@ -57,6 +59,13 @@ pub(crate) async fn routing_problems(
     }
     let mut found = Found::default();
     found.first(routing.dead, "routes match no alert");
+    let (lines, last) = routing.unrouted;
+    let start = found.0.len();
+    found.first(lines, "alerts cannot notify anybody, because their namespaces have no Route");
+    // The count of additional lines belongs to the same notice on the web pages.
+    if let Some(line) = found.0[start..].last_mut() {
+        line.unrouted = line.unrouted.take().or(last);
+    }
     found.first(routing.silent, "problems of routes and alerts that cannot notify anybody");
     Ok(Survey { routing: found.0, unnotified: routing.unnotified.note(), ..Survey::default() })
 }
@@ -74,6 +83,7 @@ impl Routing {
             scope,
             answers,
             silent,
+            unrouted: Default::default(),
             dead: FirstLines::default(),
             unnotified: Unnotified::default(),
         }
@@ -93,8 +103,21 @@ impl Routing {
         }
         let may_read = |namespace: &str| self.scope.may_read(namespace);
         let needs = dependencies::warnings(state, &Change::default(), resource, may_read);
-        for problem in reach::silent_rules(resource, &rules).into_iter().chain(needs) {
+        let mut silent = reach::silent_rules(resource, &rules);
+        if !silent.is_empty() && !has_route(state, &resource.namespace) {
+            let (lines, last) = &mut self.unrouted;
+            *last = Some(resource.namespace.clone());
+            for note in silent.drain(..) {
+                lines.add(|| Problem { unrouted: last.clone(), ..note.to_string().into() });
+            }
+        }
+        for problem in silent.into_iter().chain(needs) {
             self.silent.add(|| problem.to_string());
         }
     }
+}
+
+fn has_route(state: &State, namespace: &str) -> bool {
+    let routes = key::prefix(&[ResourceKind::Route.name(), namespace]);
+    state.resources.prefix(&routes).next().is_some()
 }

@@ -27,11 +27,11 @@ pub fn overview(site: &Site, view: &Overview) -> String {
     let (now, found) = (site.now(), Findings::of(view));
     let mut remarks = remarks(site, view);
     remarks.extend(site.status.differing_files.iter().map(String::as_str));
-    let unrouted = missing_receivers::take(&mut remarks);
+    let unrouted = missing_receivers::notice(site, &mut remarks);
     let is_new = is_new(view);
     let main = html! {
         (result_area("result"))
-        (missing_receivers::notice(site, &unrouted))
+        (unrouted)
         (crate::demo::game_day_panel(site, &view.game_days))
         @if is_new { (first_steps(site)) } @else { (probe_table(site, &view.table, &view.search)) }
         (open_incidents(now, &found))

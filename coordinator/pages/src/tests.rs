@@ -54,9 +54,7 @@ const DOWN: (usize, &str) = (1, "down");
 
 #[test]
 fn overview_is_calm_while_nobody_is_needed() {
-    let apply = "There are no probes yet. Probes can also come from files: probity apply -f \
-                 probes.yaml. probity explain probe shows what they can contain.";
-    check(&[], &[], ["ok", "no probes", apply]);
+    check(&[], &[], ["ok", "no probes", "There are no probes yet."]);
     check(&[UP], &[], ["ok", "all up", "All 4 probes are up."]);
     check(&[(1, "up")], &[], ["ok", "all up", "web-0 is up."]);
     let down = "checkout has been down for 8 min in all 2 zones. Nobody was paged. 4 of 5 probes \
@@ -134,6 +132,21 @@ fn overview_repeats_only_the_problems_that_it_does_not_show() {
     let site = Site { status: of(json!({"problems": problems})), ..site() };
     let shown = view(&[DOWN], &[&alert("search/page-1h", "page")]);
     assert_eq!(overview::remarks(&site, &shown), ["second", "fourth", "fifth"]);
+}
+
+#[test]
+fn missing_route_is_one_notice_for_all_its_warnings() {
+    let problems = json!([
+        {"message": "first line", "unrouted": "shop"},
+        {"message": "second line", "unrouted": "shop"},
+        {"message": "a disk is full"},
+    ]);
+    let site = Site { status: of(json!({"problems": problems})), ..site() };
+
+    let page = overview(&site, &view(&[(4, "up")], &[]));
+
+    assert!(page.contains("<b>Alerts reach nobody</b> in shop,"), "{page}");
+    assert!(page.contains("a disk is full") && !page.contains("first line"), "{page}");
 }
 
 #[test]

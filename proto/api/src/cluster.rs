@@ -99,11 +99,14 @@ pub struct Problem {
     /// Present if the problem is that an alert fires: the alert, as `NAMESPACE/NAME`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub alert: Option<String>,
+    /// Present if the problem is that a namespace has alerts but no route: the namespace.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unrouted: Option<String>,
 }
 
 impl From<String> for Problem {
     fn from(message: String) -> Problem {
-        Problem { message, probe: None, alert: None }
+        Problem { message, probe: None, alert: None, unrouted: None }
     }
 }
 
