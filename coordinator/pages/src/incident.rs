@@ -20,7 +20,7 @@ use self::head::head;
 use self::looks::looks;
 use self::timeline::timeline;
 pub use self::view::{Affected, Incident, Link};
-use crate::attention::{Handling, acknowledge_button, is_job, place};
+use crate::attention::{Handling, acknowledge_button, is_job};
 use crate::blocks::{figure, fold};
 use crate::charts::{Axis, lane, readout, start_of_data, strip};
 use crate::controls::{note_form, silence_form};
@@ -67,7 +67,7 @@ pub fn incident(site: &Site, view: &Incident) -> String {
                 section.o6 {
                     (fold("Alerts", &html! {
                         (alerts(&view.whole.status))
-                        section #evaluation .first { (steps.alert_evaluation()) }
+                        (steps.alert_evaluation())
                     }))
                     @if let Some(probe) = view.present() {
                         (newest_bad_runs(&probe.kind, probe.checks(), &view.around.trace_url, site))
@@ -105,7 +105,7 @@ fn for_whom(site: &Site, view: &Incident) -> Markup {
                 h2 { "Reports" }
                 (reports(probe, now))
             } @else if let Some(probe) = view.present() {
-                h2 { (title) small { (place(&probe.health())) } }
+                h2 { (title) }
                 (runs_by_prober(site, failing_check(view.checks(probe))))
                 @let interval = duration(view.around.interval_seconds);
                 p.note { "A run every " (interval) ", latest last." }

@@ -145,12 +145,6 @@ pub fn probe(site: &Site, view: &ProbePage) -> String {
     }
     // No probers vote on a job.
     steps.evaluation.retain(|(topic, _)| *topic != Topic::Threshold || !is_job(probe));
-    let explanation = html! {
-        div.half {
-            section #failure .first { (steps.latest_failure(site, &why, &view.around.trace_url)) }
-            section #evaluation .first { (steps.alert_evaluation()) }
-        }
-    };
     let is_troubled = probe.health().state <= HealthState::NoData || view.alert().is_some();
     let gaps = if view.chosen.missing_files > 0 { &view.chosen } else { &view.hours };
     // Live updates match elements by position, so each optional part has a place of its own.
@@ -160,7 +154,11 @@ pub fn probe(site: &Site, view: &ProbePage) -> String {
         (figures(view, now))
         section #chart .first data-keep[keeps_chart] { @if !keeps_chart { (chart(site, view)) } }
         (of_history(view, "history", || past::gaps(gaps)))
-        div { @if is_troubled { (explanation) } }
+        div {
+            @if is_troubled {
+                section #failure { (steps.latest_failure(site, &why, &view.around.trace_url)) }
+            }
+        }
         div { @if probe.check_count > 1 { (targets::table(probe, &view.uptimes, now)) } }
         div {
             @let run = newest_bad(probe.checks()).and_then(|(_, run)| run.trace_id.as_deref());
@@ -168,7 +166,13 @@ pub fn probe(site: &Site, view: &ProbePage) -> String {
         }
         div { (failures(&view.around, now)) }
         section {
-            div { @if !is_troubled { (fold("Latest failure and alert rules", &explanation)) } }
+            div {
+                @if !is_troubled && why.check.as_ref().is_some_and(|one| one.failure.is_some()) {
+                    @let failure = steps.failure_details(site, &why, &view.around.trace_url);
+                    (fold("Latest failure", &failure))
+                }
+            }
+            div #evaluation { (fold("Alert evaluation", &steps.alert_evaluation())) }
             (details(site, view))
         }
     };
@@ -232,7 +236,7 @@ fn chart(site: &Site, view: &ProbePage) -> Markup {
     html! {
         div.hh {
             h2 {
-                "Latency and runs"
+                @if is_job(&view.probe.status) { "Runs" } @else { "Latency and runs" }
                 @if let Some((from, to)) = view.zoom {
                     " " small { (between(from, to)) " from " (moment(from, now)) }
                 } @else if source.began > source.range.start {

@@ -48,14 +48,21 @@ impl Steps {
     }
 
     pub(crate) fn latest_failure(&self, site: &Site, why: &Why, trace_url: &str) -> Markup {
-        let now = site.now();
-        let run = why.check.as_ref().and_then(|check| check.failure.as_ref());
         html! {
             // Without a check, the details are those that the alert has stored.
             h2 {
                 @if why.check.is_some() { "Latest failure" }
                 @else { "Failure when the alert fired" }
             }
+            (self.failure_details(site, why, trace_url))
+        }
+    }
+
+    /// The same without a heading.
+    pub(crate) fn failure_details(&self, site: &Site, why: &Why, trace_url: &str) -> Markup {
+        let now = site.now();
+        let run = why.check.as_ref().and_then(|check| check.failure.as_ref());
+        html! {
             @if self.failure.is_empty() { p.dim { "No details of a failed run are stored." } }
             dl.steps {
                 (entries(&self.failure))
@@ -77,7 +84,6 @@ impl Steps {
         let second = (0..rows.len()).filter(|index| rows[*index].0 == Topic::Alert).nth(1);
         let (first, others) = rows.split_at(second.unwrap_or(rows.len()));
         html! {
-            h2 { "Alert evaluation" }
             dl.steps { (entries(first)) }
             @if !others.is_empty() {
                 details.look { summary { "Other alert rules" } dl.steps { (entries(others)) } }

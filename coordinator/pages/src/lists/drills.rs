@@ -34,6 +34,12 @@ pub fn drills(
         Reverse([DrillOutcome::Gap, DrillOutcome::Unknown].map(|o| drill.status.count(&o)))
     });
     let main = html! {
+        @if all.items.is_empty() {
+            @if namespaces.is_empty() && !site.may.edit.is_empty() {
+                p.act { a.btn.main href="/probes/new" { "Add a probe first" } }
+            }
+            p.note { "In a terminal: " code { "probity drill --all --quick" } }
+        }
         (changes(&all.items))
         @if !all.items.is_empty() {
             section {
@@ -102,8 +108,7 @@ fn head(site: &Site, all: &[Object<Drill>]) -> Head {
                 "Next drill: " (ago(next, site.now())) "."
             }
         } @else {
-            "A drill shows which failures would page. It breaks nothing, and sends no "
-            "message: " code { "probity drill --all --quick" }
+            "A drill shows which failures would page. It breaks nothing, and sends no message."
         }
     };
     head

@@ -66,6 +66,8 @@ pub fn incidents(site: &Site, incidents: &List<Incident>, words: &str) -> String
     let ended = statuses().filter_map(|incident| incident.resolved_at).max();
     if let Some(at) = ended.filter(|_| open == 0) {
         head.more = html! { "Last resolved: " (ago(at, now)) "." };
+    } else if incidents.items.is_empty() {
+        head.more = html! { "An alert opens an incident, which shows what fails and why." };
     }
     let found = incidents.items.iter().filter(|incident| matches(incident, words));
     let found: Vec<_> = found.map(|incident| (part(&incident.status), incident)).collect();

@@ -28,7 +28,7 @@ pub(super) fn uptime(hours: &History, began: Timestamp, now: Now<'_>) -> Markup 
     let others = ranges.filter(|(_, steps)| *steps >= DAY_HOURS && *steps != MONTH_HOURS);
     let note = html! {
         @match down {
-            None => "no runs",
+            None => "no data yet",
             Some(down) if down.seconds > 0.0 => { "down " (down.words()) }
             Some(_) => "no bad run",
         }

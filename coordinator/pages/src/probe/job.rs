@@ -8,14 +8,14 @@ use crate::marks::ticks;
 use crate::times::{Now, moment, moment_with_age};
 use crate::words::text;
 
-/// Says when the job last reported.
-fn last_report(probe: &Probe, now: Now<'_>) -> Option<String> {
+/// Says what the figure of the last report cannot.
+fn progress(probe: &Probe, now: Now<'_>) -> Option<String> {
     let push = probe.push.as_ref()?;
-    Some(match (push.started_at, push.last_report_at) {
-        (Some(at), _) => format!("It has been running since {}.", moment(at, now)),
-        (None, Some(at)) => format!("It last reported at {}.", moment(at, now)),
-        (None, None) => "It has not reported yet.".to_owned(),
-    })
+    match (push.started_at, push.last_report_at) {
+        (Some(at), _) => Some(format!("It has been running since {}.", moment(at, now))),
+        (None, Some(_)) => None,
+        (None, None) => Some("It has not reported yet.".to_owned()),
+    }
 }
 
 /// The sentences below the headline: the schedule, and what keeps Probity from watching the job.
@@ -25,7 +25,7 @@ pub(super) fn schedule(probe: &Probe, now: Now<'_>) -> Markup {
             "Probity cannot watch the job: " (text(problem)) ". "
         }
         "A job reports to this push check: " (text(&probe.target)) "."
-        @if let Some(sentence) = last_report(probe, now) { " " (sentence) }
+        @if let Some(sentence) = progress(probe, now) { " " (sentence) }
     }
 }
 

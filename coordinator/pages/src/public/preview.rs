@@ -110,7 +110,15 @@ pub fn preview(site: &Site, page: &StatusPageEntry, status: &PublicStatus, zone:
     // Reading 90 days of each probe is too slow for live updates.
     head.is_still = true;
     let state = publication.describe(&metadata.namespace, &metadata.name);
-    head.more = html! { "This is a preview. The page " (with_commands(&state)) "." };
+    head.more = html! {
+        "This is a preview. The page "
+        @if let Publication::Public { url } = publication {
+            "is public at " a href=(url) { (url) }
+        } @else {
+            (with_commands(&state))
+        }
+        "."
+    };
     if metadata.from_browser && site.may.edit.contains(&metadata.namespace) {
         head.actions =
             html! { p.act { a.btn href={ (status_page_path(metadata)) "/edit" } { "Edit" } } };

@@ -186,7 +186,7 @@ fn hostile_text_does_nothing() {
     let site = site();
     for page in [
         fleet(&site, &Fleet { words: bad(), probers, members, ..Fleet::default() }),
-        overview(&site, &Overview { table, ..Overview::default() }),
+        overview(&site, &Overview { table, total: 1, ..Overview::default() }),
         status_page(&status, &Zone::default(), "a.css"),
         status_feed(&status, &Zone::default()),
         news_editor(&site, &editor),

@@ -249,7 +249,7 @@ fn dead_coordinator_is_named_and_not_counted() {
 fn push_check_has_reports_instead_of_probers() {
     for (verdict, last, expected) in [
         ("unknown", None, "It has not reported yet."),
-        ("up", Some("good"), "It last reported at 02:03."),
+        ("up", Some("good"), "Last report02:03"),
         ("down", Some("job_silent"), "backupDown since 03:04"),
     ] {
         let mut job = samples::probe("backup", verdict);
