@@ -279,7 +279,10 @@ fn is_scattered(runs: &[&Run], until_us: i64) -> bool {
 }
 
 fn wrong_end(outage: &Outage, runs: &[&Run]) -> Option<&'static str> {
-    if !runs.iter().any(|run| run.is_bad && run.due_us == outage.last_bad_us) {
+    // The runs of a streak count as evenly spaced, which they are not if the interval has changed.
+    let is_uneven = runs.iter().any(|run| run.interval_us != tolerance_us(runs));
+    let is_exact = runs.iter().any(|run| run.is_bad && run.due_us == outage.last_bad_us);
+    if !(is_exact || is_uneven && has_run_near(runs, true, outage.last_bad_us)) {
         return Some("its last bad run did not fail");
     }
     (!has_run_near(runs, true, outage.end_us)).then_some("no run failed at its end")
