@@ -60,9 +60,11 @@ const PAGE_METHODS: [&str; 11] = [
 
 /// The methods of the web pages that write resources, or contact a target of the caller's choice.
 /// They are like [`PAGE_METHODS`] only with `openid.login.changeResources`.
-const EDIT_METHODS: [&str; 10] = [
+const EDIT_METHODS: [&str; 12] = [
     "Operator/SaveProbe",
     "Operator/DeleteProbe",
+    "Operator/SaveStatusPage",
+    "Operator/DeleteStatusPage",
     "Operator/ReviewEdit",
     "Operator/ProposeProbe",
     "Operator/TryProbe",

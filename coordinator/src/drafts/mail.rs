@@ -3,8 +3,9 @@
 use probity_proto::ResourceKind::{Receiver, Route};
 use probity_proto::v1::receiver_spec;
 use probity_proto::v1::resource::Spec;
+use probity_rpc::v1::{AddReceiverRequest, MailServer};
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::json;
 use tonic::Status;
 
@@ -12,19 +13,16 @@ use super::parse::{self, text_of};
 use crate::form_secrets::{self, NewSecret};
 use crate::notify::secret_routes::of_mail;
 
-/// The `format` of a request to add a receiver whose `url` is an encoded [`Mail`].
-pub(crate) const FORMAT: &str = "email";
-
 /// Adds an e-mail receiver, with a route for all alerts of its namespace.
-#[derive(Serialize, Deserialize, JsonSchema)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 #[schemars(rename = "MailAddition")]
 pub(crate) struct Mail {
     /// The namespace.
-    pub(crate) namespace: String,
+    namespace: String,
     /// The name of the receiver. Default: `email`, with a number if that is taken.
     #[serde(default)]
-    pub(crate) name: String,
+    name: String,
     /// The mail server, as `HOST` or `HOST:PORT`.
     server: String,
     /// `starttls`, `implicit` or `none`.
@@ -41,49 +39,45 @@ pub(crate) struct Mail {
     password: String,
 }
 
-impl Mail {
-    /// The text for the request's field `url`, which is the one that may carry a secret.
-    pub(crate) fn encode(&self) -> String {
-        json!(self).to_string()
+impl From<Mail> for AddReceiverRequest {
+    fn from(form: Mail) -> AddReceiverRequest {
+        let Mail { namespace, name, server, tls, from, to, username, password } = form;
+        let to = to.split(',').map(str::trim).filter(|to| !to.is_empty());
+        let to = to.map(str::to_owned).collect();
+        let mail = Some(MailServer { server, tls, from, to, username, password });
+        AddReceiverRequest { namespace, name, mail, ..AddReceiverRequest::default() }
     }
+}
 
-    pub(crate) fn decode(text: &str) -> Result<Mail, Status> {
-        serde_json::from_str(text).map_err(|_| {
-            Status::invalid_argument("e-mail has no URL: use the form for a mail server")
-        })
+/// Returns the documents of the receiver `name` and of its route, and the password's secret.
+pub(crate) fn define(
+    mail: &MailServer,
+    namespace: &str,
+    name: &str,
+) -> Result<(String, Option<NewSecret>), Status> {
+    let MailServer { server, tls, from, to, username, password } = mail;
+    let username = username.trim();
+    if username.is_empty() != password.is_empty() {
+        return Err(Status::invalid_argument("enter both user name and password, or neither"));
     }
-
-    /// Returns the documents of the receiver `name` and of its route, and the password's secret.
-    pub(crate) fn define(
-        self,
-        namespace: &str,
-        name: &str,
-    ) -> Result<(String, Option<NewSecret>), Status> {
-        let username = self.username.trim();
-        if username.is_empty() != self.password.is_empty() {
-            return Err(Status::invalid_argument("enter both user name and password, or neither"));
+    let mut email = json!({"server": server.trim(), "tls": tls, "from": from, "to": to});
+    let file = form_secrets::new_name();
+    if !username.is_empty() {
+        let login = json!({"username": username, "password": {"secretRef": file}});
+        email["auth"] = json!({"basic": login});
+    }
+    let receiver = text_of(Receiver, json!({"name": name}), json!({"email": email}));
+    let rules = json!({"receivers": [name], "groupBy": ["incident"], "groupWait": "5s"});
+    let text = format!("{receiver}---\n{}", text_of(Route, json!({"name": name}), rules));
+    let Some(Spec::Receiver(spec)) = parse::one(Receiver, namespace, &receiver)?.spec else {
+        return Err(Status::internal("the receiver has no spec"));
+    };
+    match &spec.receiver {
+        Some(receiver_spec::Receiver::Email(mail)) if !username.is_empty() => {
+            let mut to = of_mail(mail).destinations(&file, None);
+            to.hosts = to.routes.iter().filter_map(|route| route.host.clone()).collect();
+            Ok((text, Some(NewSecret::new(file, password.clone(), namespace, &to))))
         }
-        let to = Vec::from_iter(self.to.split(',').map(str::trim).filter(|to| !to.is_empty()));
-        let mut email =
-            json!({"server": self.server.trim(), "tls": self.tls, "from": self.from, "to": to});
-        let file = form_secrets::new_name();
-        if !username.is_empty() {
-            let login = json!({"username": username, "password": {"secretRef": file}});
-            email["auth"] = json!({"basic": login});
-        }
-        let receiver = text_of(Receiver, json!({"name": name}), json!({"email": email}));
-        let rules = json!({"receivers": [name], "groupBy": ["incident"], "groupWait": "5s"});
-        let text = format!("{receiver}---\n{}", text_of(Route, json!({"name": name}), rules));
-        let Some(Spec::Receiver(spec)) = parse::one(Receiver, namespace, &receiver)?.spec else {
-            return Err(Status::internal("the receiver has no spec"));
-        };
-        match &spec.receiver {
-            Some(receiver_spec::Receiver::Email(mail)) if !username.is_empty() => {
-                let mut to = of_mail(mail).destinations(&file, None);
-                to.hosts = to.routes.iter().filter_map(|route| route.host.clone()).collect();
-                Ok((text, Some(NewSecret::new(file, self.password, namespace, &to))))
-            }
-            Some(_) | None => Ok((text, None)),
-        }
+        Some(_) | None => Ok((text, None)),
     }
 }

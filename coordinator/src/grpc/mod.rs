@@ -57,7 +57,6 @@ use crate::auth::Admitted;
 pub(crate) use access_service::AccessService;
 use reads::WatchStream;
 pub(crate) use service::OperatorService;
-pub(crate) use status_page_forms::STATUS_PAGE_PREFIX;
 
 /// Finishes a change of both files and resources, even if its caller does not wait.
 pub(crate) async fn to_the_end<T: Send + 'static>(
@@ -362,6 +361,22 @@ impl Operator for OperatorService {
     ) -> Result<Response<ApplyReply>, Status> {
         let this = self.clone();
         to_the_end(async move { this.delete_from_browser(request).await }).await
+    }
+
+    async fn save_status_page(
+        &self,
+        request: Request<SaveStatusPageRequest>,
+    ) -> Result<Response<ApplyReply>, Status> {
+        let this = self.clone();
+        to_the_end(async move { this.save_page_from_form(request).await }).await
+    }
+
+    async fn delete_status_page(
+        &self,
+        request: Request<DeleteStatusPageRequest>,
+    ) -> Result<Response<ApplyReply>, Status> {
+        let this = self.clone();
+        to_the_end(async move { this.delete_page_from_form(request).await }).await
     }
 
     async fn review_edit(

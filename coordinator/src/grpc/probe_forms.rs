@@ -17,7 +17,6 @@ use super::change_report::key_of;
 use super::own_host::add_secrets;
 use super::paging_review::Edit;
 use super::service::{OperatorService, run_blocking};
-use super::status_page_forms::STATUS_PAGE_PREFIX;
 use crate::auth::Admitted;
 use crate::drafts::added_file::AddedFile;
 use crate::drafts::parse::{FILE, document_of};
@@ -32,9 +31,6 @@ impl OperatorService {
     ) -> Result<ApplyReply, Status> {
         let admitted = self.admit_to(&request, &request.get_ref().namespace).await?;
         let asked = request.into_inner();
-        if asked.name.starts_with(STATUS_PAGE_PREFIX) {
-            return self.save_status_page(admitted, asked).await;
-        }
         let old = self.find(KIND, &asked.namespace, &asked.name).await?;
         let mut reply = self.save_definition(admitted, asked).await?;
         self.remove_unused_secrets(old.as_ref(), &mut reply).await;
@@ -115,9 +111,6 @@ impl OperatorService {
         request: Request<DeleteProbeRequest>,
     ) -> Result<ApplyReply, Status> {
         let mut admitted = self.admit_to(&request, &request.get_ref().namespace).await?;
-        if request.get_ref().name.starts_with(STATUS_PAGE_PREFIX) {
-            return self.delete_status_page(admitted, request.into_inner()).await;
-        }
         let DeleteProbeRequest { request_id, namespace, name, updated_at_us } =
             request.into_inner();
         let own = self.node.own_resources();

@@ -20,7 +20,7 @@ use super::browser_edits::{editing, request_of};
 use super::change_report::key_of;
 use super::service::{OperatorService, run_blocking};
 use crate::auth::Admitted;
-use crate::drafts::mail::{self, Mail};
+use crate::drafts::mail;
 use crate::drafts::parse::{document_of, name_of};
 use crate::form_secrets::{self, NewSecret, SecretsDir};
 
@@ -46,9 +46,9 @@ impl OperatorService {
     ) -> Result<AddReceiverReply, Status> {
         let admitted = self.admit_to(&request, &request.get_ref().namespace).await?;
         let asked = request.into_inner();
-        let NewReceiver { name, text, secret, chat } = match asked.format.as_str() {
-            mail::FORMAT => self.plan_mail(&asked).await?,
-            _ => self.plan_chat(&asked).await?,
+        let NewReceiver { name, text, secret, chat } = match &asked.mail {
+            Some(server) => self.plan_mail(&asked, server).await?,
+            None => self.plan_chat(&asked).await?,
         };
         let dir = self.own_secrets_dir().await?;
         let mut steps = Vec::new();
@@ -96,9 +96,13 @@ impl OperatorService {
         Ok(NewReceiver { name, text, secret: Some((secret, what)), chat: Some(chat) })
     }
 
-    async fn plan_mail(&self, asked: &AddReceiverRequest) -> Result<NewReceiver, Status> {
-        let name = self.receiver_name(&asked.namespace, asked.name.trim(), mail::FORMAT).await?;
-        let (text, secret) = Mail::decode(&asked.url)?.define(&asked.namespace, &name)?;
+    async fn plan_mail(
+        &self,
+        asked: &AddReceiverRequest,
+        server: &MailServer,
+    ) -> Result<NewReceiver, Status> {
+        let name = self.receiver_name(&asked.namespace, asked.name.trim(), "email").await?;
+        let (text, secret) = mail::define(server, &asked.namespace, &name)?;
         let secret = secret.map(|secret| (secret, "the password"));
         Ok(NewReceiver { name, text, secret, chat: None })
     }

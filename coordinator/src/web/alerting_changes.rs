@@ -14,7 +14,7 @@ use tonic::Status;
 
 use super::change_route::{Author, Change, Post, on_leader, route};
 use super::shared::Shared;
-use crate::drafts::mail::{self, Mail};
+use crate::drafts::mail::Mail;
 
 pub(super) fn all() -> [Post; 8] {
     [
@@ -97,18 +97,27 @@ impl Change for ReceiverAddition {
 
     async fn make(self, on: &Shared, by: Author) -> Result<Changed, Status> {
         let ReceiverAddition { namespace, url, format, name } = self;
-        let asked = AddReceiverRequest { request_id: request_id(), namespace, name, url, format };
-        let AddReceiverReply { name, steps } = on_leader!(on.add_receiver(asked, by)).await?;
-        let mut answer = Changed { name: Some(name.clone()), notes: steps, ..Changed::default() };
-        if answer.notes.is_empty() {
-            answer.message = Some(format!(
-                "Added {name} and its route. A test message was delivered: check that you see it."
-            ));
-        } else {
-            answer.warning = Some(format!("Added {name} and its route, but it lacks its secret."));
-        }
-        Ok(answer)
+        let asked = AddReceiverRequest { namespace, name, url, format, ..Default::default() };
+        add_receiver(asked, on, by).await
     }
+}
+
+async fn add_receiver(
+    asked: AddReceiverRequest,
+    on: &Shared,
+    by: Author,
+) -> Result<Changed, Status> {
+    let asked = AddReceiverRequest { request_id: request_id(), ..asked };
+    let AddReceiverReply { name, steps } = on_leader!(on.add_receiver(asked, by)).await?;
+    let mut answer = Changed { name: Some(name.clone()), notes: steps, ..Changed::default() };
+    if answer.notes.is_empty() {
+        answer.message = Some(format!(
+            "Added {name} and its route. A test message was delivered: check that you see it."
+        ));
+    } else {
+        answer.warning = Some(format!("Added {name} and its route, but it lacks its secret."));
+    }
+    Ok(answer)
 }
 
 impl Change for Mail {
@@ -120,10 +129,7 @@ impl Change for Mail {
     const TIMEOUT: Duration = ReceiverAddition::TIMEOUT;
 
     async fn make(self, on: &Shared, by: Author) -> Result<Changed, Status> {
-        let url = self.encode();
-        let Mail { namespace, name, .. } = self;
-        let format = mail::FORMAT.to_owned();
-        ReceiverAddition { namespace, url, format, name }.make(on, by).await
+        add_receiver(self.into(), on, by).await
     }
 }
 

@@ -17,7 +17,7 @@ use probity_proto::v1::Resource;
 use probity_proto::v1::resource::Spec;
 use probity_rpc::client::request_id;
 use probity_rpc::v1::operator_server::Operator;
-use probity_rpc::v1::{DeleteProbeRequest, SaveProbeRequest};
+use probity_rpc::v1::{DeleteStatusPageRequest, SaveStatusPageRequest};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;
@@ -30,7 +30,6 @@ use super::reader::{Reader, page};
 use super::shared::Shared;
 use super::viewers::Problem;
 use crate::drafts::parse::{document_of, name_of, text_of};
-use crate::grpc::STATUS_PAGE_PREFIX;
 use crate::status_page::{self, Source};
 
 /// The form offers this many probes besides those that the page has. A file can name any other.
@@ -233,7 +232,7 @@ impl StatusPageEdit {
 }
 
 impl Change for StatusPageEdit {
-    const METHOD: &str = "SaveProbe";
+    const METHOD: &str = "SaveStatusPage";
     const EXAMPLE: (&str, &str) = (
         "status page",
         concat!(
@@ -249,32 +248,31 @@ impl Change for StatusPageEdit {
         }
         let name = name_of(&self.name);
         let page = on.sub_path.join(&format!("/status-pages/{}/{name}", self.namespace));
-        let asked = SaveProbeRequest {
+        let asked = SaveStatusPageRequest {
             request_id: request_id(),
             definition: self.definition(&name),
             namespace: self.namespace,
-            name: format!("{STATUS_PAGE_PREFIX}{name}"),
             updated_at_us: self.version,
         };
-        on_leader!(on.save_probe(asked, by)).await?;
+        on_leader!(on.save_status_page(asked, by)).await?;
         let message = Some(format!("Saved {name}."));
         Ok(Changed { name: Some(name), message, page: Some(page), ..Changed::default() })
     }
 }
 
 impl Change for StatusPageDeletion {
-    const METHOD: &str = "DeleteProbe";
+    const METHOD: &str = "DeleteStatusPage";
     const EXAMPLE: (&str, &str) =
         ("deletion", r#"{"namespace": "shop", "name": "public", "version": 1}"#);
 
     async fn make(self, on: &Shared, by: Author) -> Result<Changed, Status> {
-        let asked = DeleteProbeRequest {
+        let asked = DeleteStatusPageRequest {
             request_id: request_id(),
             namespace: self.namespace,
-            name: format!("{STATUS_PAGE_PREFIX}{}", self.name),
+            name: self.name.clone(),
             updated_at_us: self.version,
         };
-        on_leader!(on.delete_probe(asked, by)).await?;
+        on_leader!(on.delete_status_page(asked, by)).await?;
         let message = Some(format!("Deleted {}.", self.name));
         Ok(Changed { message, page: Some(on.sub_path.join("/status-pages")), ..Changed::default() })
     }

@@ -392,6 +392,8 @@ pub const RULES: &[Rule] = &[
     write("Operator/RemoveReceiver", CHANGE, Scope::Namespace),
     write("Operator/SaveProbe", CHANGE, Scope::Namespace),
     write("Operator/DeleteProbe", CHANGE, Scope::Namespace),
+    write("Operator/SaveStatusPage", CHANGE, Scope::Namespace),
+    write("Operator/DeleteStatusPage", CHANGE, Scope::Namespace),
     write("Operator/ReviewEdit", CHANGE, Scope::Namespace),
     write("Operator/ProposeProbe", CHANGE, Scope::Namespace),
     write("Operator/TryProbe", CHANGE, Scope::Namespace),
