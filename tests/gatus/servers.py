@@ -18,7 +18,8 @@ from scripting.mocks import Handler, Server
 # Both programs find a domain's registry in a list on this host.
 REGISTRY = "data.iana.org"
 DOMAIN_DAYS = {"lasting.test": 90, "ending.test": 9}
-HEALTHY = {"state": "UP", "ok": True, "n": 5, "items": [{"id": 1}, {"id": 2}], "error": None}
+DB = {"nodes": [{"id": 1}, {"id": 2}]}
+HEALTHY = {"state": "UP", "ok": True, "n": 5, "items": [1, 2], "db": DB, "error": None}
 
 
 @dataclass(frozen=True)

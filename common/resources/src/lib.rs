@@ -53,6 +53,7 @@ mod typed_selector;
 mod urls;
 pub mod web_url;
 mod webhook_headers;
+mod written_keys;
 mod written_settings;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -6,18 +6,18 @@ use serde_json::{Value, json};
 
 use crate::import_slos::assert_noted;
 
-const SAMPLE: &str = include_str!("imports/gatus.yaml");
+pub(crate) const SAMPLE: &str = include_str!("imports/gatus.yaml");
 
 fn file(name: &str, text: &str) -> SourceFile {
     SourceFile { name: name.to_owned(), text: text.to_owned() }
 }
 
-fn imported(text: &str) -> Imported {
+pub(crate) fn imported(text: &str) -> Imported {
     gatus::import(&[file("g.yaml", text)]).expect("YAML")
 }
 
 /// Imports the endpoint `a`, whose fields stand in line 2.
-fn endpoint(fields: &str) -> Imported {
+pub(crate) fn endpoint(fields: &str) -> Imported {
     imported(&format!("endpoints:\n- {{name: a, {fields}}}"))
 }
 
@@ -99,6 +99,7 @@ fn each_threshold_reaches_only_its_own_provider() {
     );
     let database = document(&imported, "Probe", "data-database");
     assert_eq!(database["spec"]["verdict"], json!({"downAfter": 1, "recoverAfter": 4}));
+    assert_eq!(database["spec"]["secondLook"], "none");
     assert_eq!(database["metadata"]["labels"]["notify_slack_data"], "true");
     let receiver = spec(&imported, "Receiver", "slack-data");
     assert_eq!(receiver["slack"]["url"]["secretRef"], "data-webhook");
@@ -139,6 +140,10 @@ fn groups_become_sections_and_windows_become_schedules() {
 fn conditions_become_expectations() {
     let status = |all: Value| json!({"status": all});
     let body = |one: Value| json!({"status": ["100-599"], "body": [one]});
+    let forbids = |test: &str| {
+        let filter = json!({"jsonPath": format!("$[?{test}]"), "exists": false});
+        json!({"status": ["100-599"], "body": [filter, {"matches": r"^\s*\{"}]})
+    };
     for (condition, expected) in [
         ("[STATUS] < 400", status(json!(["100-399"]))),
         ("400 <= [status]", status(json!(["400-599"]))),
@@ -151,7 +156,9 @@ fn conditions_become_expectations() {
         ("[BODY] != pat(*a.b*)", body(json!({"notContains": "a.b"}))),
         ("[BODY] == pat(v[1-3].?*)", body(json!({"matches": r"(?s)^\s*v[1-3]\...*\s*$"}))),
         ("[BODY][0].a-b == true", body(json!({"jsonPath": "$[0][\"a-b\"]", "matches": "^true$"}))),
-        ("[BODY].a != x", body(json!({"jsonPath": "$[?$.a == \"x\"]", "exists": false}))),
+        ("[BODY].a != x", forbids(r#"$.a == "x""#)),
+        ("[BODY].a.b != 5", forbids(r#"$.a.b == 5 || $.a.b == "5" || $.a == 5"#)),
+        ("has([BODY].a) == false", forbids("$.a && $.a != null")),
         (
             "[BODY].a == 5",
             body(json!({"jsonPath": "$[?$.a == 5 || $.a == \"5\"]", "exists": true})),
@@ -197,6 +204,7 @@ fn condition_without_an_equivalent_is_reported_with_its_line() {
         ("http://a.test", "[STATUS] == ${CODE}", "a variable cannot"),
         ("http://a.test", "[BODY].a != ${CODE}", "a variable cannot"),
         ("http://a.test", "[BODY].a == db://u:p@a.test", "it may contain a credential"),
+        ("http://a.test", "[BODY].a != any([], x)", "a probe of this kind"),
         ("http://a.test", "[BODY].a == [BODY].b", "it compares two"),
         ("http://a.test", "len([BODY]) == 3", "it can count bytes or items"),
         ("http://a.test", "[CERTIFICATE_EXPIRATION] > 1h", "a run without a redirect"),
@@ -216,6 +224,7 @@ fn condition_without_an_equivalent_is_reported_with_its_line() {
 fn probe_that_accepts_more_than_gatus_is_incomplete() {
     for (fields, condition, missing) in [
         ("url: a.test, dns: {query-name: a, query-type: A}", "[BODY] == 192.0.2.1", "the last DNS"),
+        ("url: 'http://a.test'", "has([BODY].e.m) == false", "has() also finds an empty list"),
         ("url: 'ws://a.test'", "[BODY] == hi", "the first reply"),
         ("url: 'udp://a.test:1', body: hi", "[BODY] == hi", "the first reply"),
         ("url: 'http://a.test'", "[BODY] != pat(*</error>*)", "pat() also finds"),
@@ -246,6 +255,11 @@ fn other_losses_are_counted() {
         ("url: 'http://a.test', client: {tunnel: t}", "not kept: tunnel", [0, 1, 0]),
         ("url: 'http://a.test', client: {store-cookies: true}", "not kept: store-", [0, 1, 0]),
         ("url: 'http://a.test', ui: {badge: {a: b}}", "not kept: badge", [0, 0, 1]),
+        (
+            "url: 'http://a.test', ui: {hide-url: true, hide-port: false}",
+            "kept: hide-url",
+            [0, 0, 1],
+        ),
         ("url: 'http://a.test', timeout: 1s", "ignored: timeout", [0, 0, 0]),
         ("url: 'http://a.test', enabled: false", "ignored: an endpoint that", [0, 0, 0]),
         ("url: 'http://a.test/${A:-b}'", "Gatus removes this $", [0, 0, 0]),
@@ -258,48 +272,88 @@ fn other_losses_are_counted() {
 }
 
 #[test]
-fn no_credential_is_in_a_resource_or_a_note() {
-    for (fields, kept) in [
-        ("url: 'http://me:hush@a.test'", r#""password":{"secretRef":"a-password"}"#),
-        ("url: 'http://hush@a.test'", r#""username":{"secretRef":"a-username"}"#),
-        ("url: 'http://hush:x@a.test'", r#""username":{"secretRef":"a-username"}"#),
-        ("url: 'http://a.test?to=db://u:hush@b.test'", "to=$(secrets.a-to)"),
-        ("url: 'http://a.test', headers: {Referer: 'http://u:hush@b'}", "$(secrets.a-referer)"),
-        ("url: 'http://a.test', body: '{\"to\":\"db://u:hush@b\"}'", r#""bodyFile":{"secretRef""#),
-        ("url: 'http://a.test', body: '{\"to\":\"u@b.test\"}'", "u@b.test"),
-        (r#"url: 'tcp://a.test:1', body: "AUTH hush\r\n""#, r#""send":"$(secrets.a-body)\r\n""#),
-        (r#"url: 'tcp://a.test:1', body: "AUTH $P\r\n""#, r#""send":"AUTH $(secrets.p)\r\n""#),
-        ("url: 'http://a.test', headers: {A: $T, Cookie: $T}", r#""A":"$(secrets.t)""#),
-        ("url: 'http://a.test', extra-labels: {a: 'http://u:hush@b'}", "not kept: the label a"),
-        ("url: 'http://a.test', alerts: [{type: a, description: $KEY}]", "not kept: a description"),
-        ("url: 'http://a.test', group: 'http://u:hush@b'", "its name or group"),
-        ("url: 'http://a.test', client: {proxy-url: 'http://hush@p.test'}", "may be a token"),
-        ("url: 'http://me:hush/hush@a.test'", "percent-encode"),
-        ("url: 'tcp://me:hush@a.test:1'", "only a host and a port"),
-        ("url: 'http://a.test/$API_KEY/$$x'", "http://a.test/$(secrets.api-key)/$x"),
-        ("url: 'http://${AUTH_HOST}/'", "http://$(params.AUTH_HOST)/"),
-        ("url: 'ws://a.test?token=hush'", "token=$(secrets.a-token)"),
-        ("url: 'http://a.test', headers: {X-Api-Key: hush}", "$(secrets.a-x-api-key)"),
-        ("url: 'http://a.test', body: '{\"password\": \"hush\"}'", r#""bodyFile":{"secretRef""#),
-        ("url: 'http://a.test', body: 'pass=${P}hush'", r#""bodyFile":{"secretRef""#),
-        ("url: 'http://a.test', body: 'u=${U}&pass=${P}'", "u=$(params.U)&pass=$(secrets.p)"),
-        ("url: 'http://a.test', client: {proxy-url: 'http://u:hush@p.test'}", "http://p.test:80"),
-        (
-            "url: 'http://a.test', client: {oauth2: {token-url: 'https://t.test', client-id: i, \
-             client-secret: hush, scopes: [s]}}",
-            "a-client-secret",
-        ),
+fn one_prober_sends_an_unsafe_request_or_sees_a_single_failure() {
+    for (fields, is_alone) in [
+        ("url: 'http://a.test', method: post", true),
+        ("url: 'tcp://a.test:1', body: hi", true),
+        ("url: 'http://a.test', alerts: [{type: slack, failure-threshold: 1}]", true),
+        ("url: 'http://a.test', alerts: [{type: slack, failure-threshold: 2}]", false),
+        ("url: 'http://a.test', body: hi", false),
+        ("url: 'tcp://a.test:1'", false),
     ] {
-        let conditions = "['[CONNECTED] == true', '[BODY].token == hush-hush-hush-hush']";
-        let imported = endpoint(&format!("conditions: {conditions}, {fields}"));
+        let imported = endpoint(&format!("conditions: ['[CONNECTED] == true'], {fields}"));
 
-        let all = json!([imported.documents, imported.notes]).to_string();
-        assert!(all.contains(kept), "{fields}: {all}");
-        assert!(!all.contains("hush"), "{fields}: {all}");
+        assert_eq!(spec(&imported, "Probe", "a")["placement"]["count"] == 1, is_alone, "{fields}");
+        let is_noted = imported.notes.iter().any(|note| note.contains("three times the requests"));
+        assert_eq!(is_noted, !is_alone, "{fields}");
     }
-    for text in [SAMPLE, &SAMPLE.replace("name: Zone", "name: http://u:hush@a.test")] {
-        assert!(!format!("{:?}", imported(text)).contains("hush"));
+}
+
+#[test]
+fn differences_of_all_probes_are_noted_once() {
+    let imported = imported(SAMPLE);
+
+    for words in ["three times the requests", "after a recovery period"] {
+        assert_eq!(imported.notes.iter().filter(|note| note.contains(words)).count(), 1, "{words}");
     }
+}
+
+/// The keys are those of Gatus 5.36 that have a text as their value, or that have no equivalent.
+#[test]
+fn each_key_of_a_provider_is_kept_or_noted() {
+    for (kind, needed, others) in [
+        ("slack", "webhook-url: u", "title group"),
+        ("teams", "webhook-url: u", "title client"),
+        ("teams-workflows", "webhook-url: u", "title"),
+        ("discord", "webhook-url: u", "title message-content"),
+        ("googlechat", "webhook-url: u", "client"),
+        ("mattermost", "webhook-url: u", "channel client"),
+        ("opsgenie", "api-key: u", "priority source entity-prefix alias-prefix tags"),
+        ("email", "from: a@a.test, to: b@a.test, host: m, port: 587", "password client"),
+        ("custom", "url: u, method: POST, body: b", "client"),
+        ("telegram", "token: u", "id topic-id api-url client"),
+        ("ntfy", "topic: u", "url priority token email click disable-firebase disable-cache"),
+        ("gotify", "token: u", "server-url priority title"),
+        ("pushover", "application-token: u", "user-key title priority resolved-priority sound"),
+        ("pushover", "application-token: u", "ttl device"),
+        ("matrix", "access-token: u", "server-url internal-room-id"),
+    ] {
+        for key in others.split(' ') {
+            let notes = with_provider(kind, &format!("{needed}, {key}: x")).notes.join("\n");
+
+            let forms = [format!("kept: {key}"), format!("<{key}"), format!("{kind}-{key}:")];
+            assert!(forms.iter().any(|form| notes.contains(form)), "{kind} {key}: {notes}");
+        }
+    }
+}
+
+#[test]
+fn key_that_gatus_does_not_read_is_noted() {
+    for (kind, settings, note) in [
+        ("gotify", "token: t, overrides: [{group: '', token: u}]", "ignored: an override"),
+        ("slack", "webhook-url: u, overrides: [{group: b}]", "ignored: an override"),
+        (
+            "slack",
+            "webhook-url: u, default-alert: {provider-override: {a: b}}",
+            "ignored: provider-",
+        ),
+        ("custom", "url: u, method: POST, body: b, placeholders: {A: {B: c}}", "ignored: A"),
+    ] {
+        assert_noted(&with_provider(kind, settings), note);
+    }
+    assert_noted(&imported(&SAMPLE.replace("{interval: 24h}", "{grace: 1h}")), "ignored: grace");
+}
+
+#[test]
+fn replaced_alert_is_no_recovery_for_a_custom_provider() {
+    let imported =
+        with_provider("custom", "url: u, method: POST, body: '[ALERT_TRIGGERED_OR_RESOLVED]'");
+
+    assert_eq!(
+        spec(&imported, "Receiver", "custom")["webhook"]["body"]["template"],
+        "{% if status == 'firing' or 'REPLACED: ' in heading %}TRIGGERED\
+         {% else %}RESOLVED{% endif %}"
+    );
 }
 
 #[test]

@@ -5,6 +5,7 @@ mod bounds;
 mod chaostoolkit;
 mod chats;
 mod import_gatus;
+mod import_gatus_secrets;
 mod import_prometheus;
 mod import_slos;
 mod maintenance_errors;

@@ -299,10 +299,9 @@ impl Subject {
         all.find(|name| !is_taken(name)).unwrap_or_default()
     }
 
-    /// Whether a parameter has a name such as `api_key`.
+    /// Whether a parameter has a name such as `api_key`, or a random value.
     pub(super) fn has_key_in_query(&self) -> bool {
-        let query = self.url.split_once('?').unwrap_or_default().1.to_ascii_lowercase();
-        ["key=", "token=", "secret=", "password="].iter().any(|name| query.contains(name))
+        crate::written_keys::has_key_in_query(&self.url)
     }
 
     pub(super) fn place(&self) -> (&str, &str, &str) {

@@ -18,8 +18,10 @@ use crate::import::nodes::{
 };
 use crate::import::report::Document;
 
-const ALERT_KEYS: &str = "type enabled failure-threshold success-threshold description \
-    send-on-resolved minimum-reminder-interval provider-override";
+/// The keys that an alert can inherit from `default-alert`.
+const ALERT_KEYS: &str = "enabled failure-threshold success-threshold description \
+    send-on-resolved minimum-reminder-interval";
+const WITHOUT_OVERRIDES: &str = "gotify opsgenie pushover";
 
 /// The providers that have a receiver. Each has the keys that are kept, of which the first has the
 /// credential. If the receiver's URL is composed of several keys, its form follows.
@@ -37,7 +39,7 @@ const PROVIDERS: [(&str, &str, &str); 15] = [
     (
         "telegram",
         "token id api-url",
-        "https://api.telegram.org/bot<token>/sendMessage?chat_id=<id>",
+        "<api-url, or else https://api.telegram.org>/bot<token>/sendMessage?chat_id=<id>",
     ),
     ("ntfy", "topic url token", "<url, or else https://ntfy.sh>/<topic>"),
     ("gotify", "token server-url", "<server-url>/message?token=<token>"),
@@ -49,8 +51,8 @@ const PROVIDERS: [(&str, &str, &str); 15] = [
     (
         "matrix",
         "access-token server-url internal-room-id",
-        "<server-url>/_matrix/client/v3/rooms/<internal-room-id>/send/m.room.message\
-         ?access_token=<access-token>",
+        "<server-url, or else https://matrix-client.matrix.org>/_matrix/client/v3/rooms/\
+         <internal-room-id>/send/m.room.message?access_token=<access-token>",
     ),
 ];
 
@@ -116,7 +118,10 @@ impl Conversion<'_> {
             }
         } else {
             if thresholds.contains(&1) {
+                // Other probers would outvote a single failure, and a second look would excuse it.
                 probe.spec["verdict"]["downAfter"] = 1.into();
+                probe.spec["placement"] = json!({"count": 1});
+                probe.spec["secondLook"] = "none".into();
             }
             if recover_after != 2 {
                 probe.spec["verdict"]["recoverAfter"] = recover_after.into();
@@ -149,7 +154,10 @@ impl Conversion<'_> {
         let provider = providers.and_then(|all| given(all, kind).filter(|_| is_known));
         let defaults = provider.and_then(|provider| given(provider, "default-alert"));
         let node = overlay(&[Some(own), defaults], own.place());
-        self.ignore_other_keys(&node, ALERT_KEYS);
+        self.ignore_other_keys(own, &format!("{ALERT_KEYS} type provider-override"));
+        if let Some(defaults) = defaults {
+            self.ignore_other_keys(defaults, ALERT_KEYS);
+        }
         if flag(&node, "enabled")? == Some(false) {
             self.note(own.place(), "ignored: an alert that is disabled");
             return Ok(None);
@@ -165,7 +173,13 @@ impl Conversion<'_> {
             self.note(own.place(), "differs: receivers are also notified when an alert resolves");
         }
         let receiver = match provider.map(|provider| self.receiver(own, provider, group)) {
-            Some(Ok(name)) => Some(name),
+            Some(Ok(name)) => {
+                self.report.advise(
+                    "differs: a chat, pager or e-mail gets the resolve after a recovery period of \
+                     3 min or more (30 intervals, if shorter); a new outage within it alerts later",
+                );
+                Some(name)
+            }
             Some(Err(why)) => {
                 self.lose(why.place, &format!("the notification by {kind}: {}", why.message));
                 None
@@ -227,9 +241,15 @@ impl Conversion<'_> {
             .ok_or_else(|| Refusal::at(alert, "Probity has no such receiver"))?;
         let of_alert = mapping(alert, "provider-override")?;
         let is_of_group = |node: &&Node| given(node, "group").and_then(Node::text) == Some(group);
-        let of_group = list(provider, "overrides")?.iter().find(is_of_group);
-        let node = overlay(&[of_alert, of_group, Some(provider)], provider.place());
-        self.lose_other_settings(&node, &format!("{kept} default-alert overrides group"));
+        let of_group = overrides_of(kind, provider)?.iter().find(is_of_group);
+        self.used_overrides.extend(of_group.map(Node::place));
+        let layers = [of_alert, of_group, Some(provider)];
+        for (layer, own_keys) in layers.into_iter().zip(["", "group", "default-alert overrides"]) {
+            if let Some(layer) = layer {
+                self.lose_other_settings(layer, &format!("{kept} {own_keys}"));
+            }
+        }
+        let node = overlay(&layers, provider.place());
         let values = kept.split(' ').map(|key| given(&node, key).map(Node::json));
         let identity = json!([kind, values.collect::<Vec<_>>()]).to_string();
         if let Some(name) = self.receivers.get(&identity) {
@@ -270,6 +290,23 @@ impl Conversion<'_> {
         Ok(name)
     }
 
+    /// Names the providers and the overrides that no alert has used.
+    pub(super) fn note_unused_providers(&mut self) {
+        let Some(providers) = given(&self.source.root, "alerting") else { return };
+        for (kind, place) in keys(providers) {
+            if !self.alert_types.contains(kind) {
+                self.note(place, &format!("ignored: {kind}, which no imported alert uses"));
+                continue;
+            }
+            let all = providers.get(kind).and_then(|provider| list(provider, "overrides").ok());
+            for node in all.unwrap_or_default() {
+                if !self.used_overrides.contains(&node.place()) {
+                    self.note(node.place(), "ignored: an override that applies to no receiver");
+                }
+            }
+        }
+    }
+
     fn email(&mut self, node: &Node, name: &str) -> Result<Value, Refusal> {
         let field = |key: &str| text(required(node, key)?);
         let (from, port) = (field("from")?, field("port")?);
@@ -308,21 +345,15 @@ impl Conversion<'_> {
         }
         let at = required(node, "body")?;
         let body = self.public_body(at, text(at)?).filter(|body| !body.contains(START));
-        let body =
-            body.ok_or_else(|| Refusal::at(at, "a webhook's body cannot have a credential"))?;
+        let why = "a webhook's body cannot have a credential, or a variable that may hold one";
+        let body = body.ok_or_else(|| Refusal::at(at, why))?;
         if ["{{", "{%", "{#"].iter().any(|start| body.contains(start)) {
             return Err(Refusal::at(at, "a webhook would take this body's {{ for a template"));
         }
         if body.contains("[ENDPOINT_NAME]") || body.contains("[ALERT_DESCRIPTION]") {
             self.note(at.place(), "differs: the body has the probe's name and Probity's summary");
         }
-        let words =
-            given(node, "placeholders").and_then(|all| all.get("ALERT_TRIGGERED_OR_RESOLVED"));
-        let [firing, resolved] = ["TRIGGERED", "RESOLVED"]
-            .map(|word| words.and_then(|words| words.get(word)?.text()).unwrap_or(word));
-        let status = format!(
-            "{{% if status == 'firing' %}}{firing:.200}{{% else %}}{resolved:.200}{{% endif %}}"
-        );
+        let status = self.status_template(node);
         let mut template = body.trim().to_owned();
         let content_type =
             if template.starts_with('{') { "application/json" } else { "text/plain" };
@@ -343,4 +374,26 @@ impl Conversion<'_> {
             own.and_then(|name| headers.remove(&name)).unwrap_or(content_type.into());
         Ok(json!({"headers": headers, "body": {"template": template, "contentType": content_type}}))
     }
+
+    /// The template for `[ALERT_TRIGGERED_OR_RESOLVED]`.
+    fn status_template(&mut self, provider: &Node) -> String {
+        const KEY: &str = "ALERT_TRIGGERED_OR_RESOLVED";
+        let placeholders = given(provider, "placeholders");
+        let words = placeholders.and_then(|all| all.get(KEY));
+        for (node, known) in [(placeholders, KEY), (words, "TRIGGERED RESOLVED")] {
+            if let Some(node) = node {
+                self.ignore_other_keys(node, known);
+            }
+        }
+        let [firing, resolved] = ["TRIGGERED", "RESOLVED"]
+            .map(|word| words.and_then(|words| words.get(word)?.text()).unwrap_or(word));
+        // An alert also resolves when another one replaces it in the middle of an outage.
+        let fails = "status == 'firing' or 'REPLACED: ' in heading";
+        format!("{{% if {fails} %}}{firing:.200}{{% else %}}{resolved:.200}{{% endif %}}")
+    }
+}
+
+/// The overrides of a provider that Gatus reads.
+fn overrides_of<'n>(kind: &str, provider: &'n Node) -> Result<&'n [Node], Refusal> {
+    if has_word(WITHOUT_OVERRIDES, kind) { Ok(&[]) } else { list(provider, "overrides") }
 }

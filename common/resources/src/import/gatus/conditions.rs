@@ -3,25 +3,22 @@
 //! Gatus compares texts with `==` and `!=`, and whole numbers with the other operators. A condition
 //! on a value with few possibilities, such as the status, is evaluated here for each of them.
 
-use std::sync::LazyLock;
-
 use probity_proto::secret_refs::is_credential_name;
 use probity_proto::units::parse_duration;
 use regex::{Regex, escape};
 use serde_json::{Value, json};
 
+use super::operands::{Loss, NO_VARIABLE, glob_pattern, json_path, number_or_boolean};
 use super::source::VARIABLE;
 use crate::import::secrets::has_secret;
+use crate::written_keys::has_key_in_query;
 
 const DAY_MS: u64 = 86_400_000;
 /// A shorter text under a name such as `auth` is taken for a state, such as `UP`.
 const CREDENTIAL_BYTES_MIN: usize = 16;
 const NO_EQUIVALENT: &str = "a probe of this kind has no equivalent";
-const NO_VARIABLE: &str = "a variable cannot stand here (write its value)";
+pub(super) const CREDENTIAL: &str = "it may contain a credential";
 const NEVER_HOLDS: &str = "no response can fulfil it";
-
-/// The reason why a condition is not kept.
-type Loss = &'static str;
 
 /// How a probe keeps a condition.
 pub(super) enum Kept {
@@ -116,11 +113,10 @@ impl<'t> Condition<'t> {
             (None, None) => return Err("it has no placeholder that Gatus knows"),
         };
         let last_key = path.rsplit('.').next().unwrap_or_default();
-        if VARIABLE.captures_iter(value).any(|found| is_credential_name(&found[1]))
-            || is_credential_name(last_key) && value.len() >= CREDENTIAL_BYTES_MIN
-            || value.contains("://") && has_secret(value)
+        if is_credential_name(last_key) && value.len() >= CREDENTIAL_BYTES_MIN
+            || value.contains("://") && (has_secret(value) || has_key_in_query(value))
         {
-            return Err("it may contain a credential");
+            return Err(CREDENTIAL);
         }
         Ok(Condition { function, placeholder, path, operator, value })
     }
@@ -194,9 +190,29 @@ impl<'t> Condition<'t> {
         matches!((self.operator, self.value), (Above | NotEqual, "0") | (AtLeast, "1"))
     }
 
+    /// Whether a missing value fulfils the condition.
+    fn is_negative(&self) -> bool {
+        match self.function {
+            "has" => self.boolean() == Ok(false),
+            "len" => false,
+            _ => self.operator == NotEqual,
+        }
+    }
+
+    /// The JSONPaths of the values through which the path leads. If one of them is a list, a number
+    /// or a boolean, Gatus takes it for the value of the whole path.
+    fn parents(&self) -> Result<Vec<String>, Loss> {
+        let ends = self.path.match_indices('.').map(|(at, _)| at).filter(|at| *at > 0);
+        ends.map(|end| json_path(&self.path[..end])).collect()
+    }
+
     /// How the assertion on an HTTP body keeps this condition.
     fn kept_in_body(&self) -> Kept {
         match (argument(self.value, "pat"), self.operator) {
+            // A filter cannot tell an empty list from an empty object.
+            _ if self.function == "has" && self.is_negative() && self.path.rfind('.') > Some(0) => {
+                Kept::Partly("that has() also finds an empty list in the middle of this path")
+            }
             _ if self.function == "len" && !self.is_not_zero() => Kept::Differently(
                 "len() counts the characters of a text and the keys of an object, where Gatus \
                  counts their bytes",
@@ -239,12 +255,27 @@ impl<'t> Condition<'t> {
         if VARIABLE.is_match(self.value) {
             return Err(NO_VARIABLE);
         }
-        let spellings = |text: &str| {
-            let typed = text.parse::<Value>().ok().filter(|v| v.is_boolean() || v.is_number());
-            typed.into_iter().chain([Value::from(text)])
-        };
+        let spellings = |text: &str| number_or_boolean(text).into_iter().chain([Value::from(text)]);
         let all = self.alternatives().into_iter().flat_map(spellings);
         Ok(all.map(|one| format!("{path} == {one}")).collect::<Vec<_>>().join(" || "))
+    }
+
+    /// A filter's test that Gatus finds a value at the path.
+    fn presence(&self, is_set: String) -> Result<String, Loss> {
+        let ends_path = |p| format!("{p}[0] || {p} == true || {p} == false || {p} < 0 || {p} >= 0");
+        let tests = [is_set].into_iter().chain(self.parents()?.into_iter().map(ends_path));
+        Ok(Vec::from_iter(tests).join(" || "))
+    }
+
+    /// A filter's test that Gatus finds one of the alternatives at the path.
+    fn occurrence(&self, path: &str) -> Result<String, Loss> {
+        let mut test = self.equality(path)?;
+        for parent in self.parents()? {
+            for value in self.alternatives().into_iter().filter_map(number_or_boolean) {
+                test += &format!(" || {parent} == {value}");
+            }
+        }
+        Ok(test)
     }
 
     /// The assertion on a value in a JSON body. For Gatus, `null` is a missing value, and `1`
@@ -261,8 +292,12 @@ impl<'t> Condition<'t> {
         };
         Ok(match (self.function, self.operator) {
             ("has", _) if self.boolean()? => with("notEquals", Value::Null),
-            ("has", _) => forbid(is_set),
+            ("has", _) => forbid(self.presence(is_set)?),
             ("len", _) if self.is_not_zero() => require(format!("{is_set} && length({path}) != 0")),
+            // With !=, a value without a length would be good.
+            ("len", NotEqual) => {
+                require(format!("length({path}) < {0} || length({path}) > {0}", self.number()?))
+            }
             ("len", operator) => {
                 let sign = OPERATORS.iter().find(|row| row.1 == operator).map_or("", |row| row.0);
                 require(format!("length({path}){sign}{}", self.number()?))
@@ -279,7 +314,10 @@ impl<'t> Condition<'t> {
             (_, NotEqual) if self.value.starts_with(['[', '{']) => {
                 with("notEquals", as_json(self.value).ok_or(NO_EQUIVALENT)?)
             }
-            (_, NotEqual) => forbid(self.equality(&path)?),
+            (_, NotEqual) if self.alternatives().iter().any(|one| one.starts_with(['[', '{'])) => {
+                return Err(NO_EQUIVALENT);
+            }
+            (_, NotEqual) => forbid(self.occurrence(&path)?),
             // Gatus drops the fraction of the response's number too, so 5.9 is not above 5.
             (_, Above | AtLeast) => match self.number()? + i64::from(self.operator == Above) {
                 lowest @ 1.. => with("atLeast", lowest.into()),
@@ -291,49 +329,6 @@ impl<'t> Condition<'t> {
             },
         })
     }
-}
-
-/// Converts the argument of `pat()`, which has the syntax of file names in a shell.
-fn glob_pattern(glob: &str) -> Result<String, Loss> {
-    const INVALID: &str = "its pattern is invalid";
-    let (mut pattern, mut chars) = (String::new(), glob.chars());
-    let mut is_in_class = false;
-    while let Some(c) = chars.next() {
-        match (c, is_in_class) {
-            ('*', false) => pattern.push_str(".*"),
-            ('?', false) => pattern.push('.'),
-            ('[', false) | (']', true) => {
-                is_in_class = !is_in_class;
-                pattern.push(c);
-            }
-            ('^' | '-', true) => pattern.push(c),
-            ('\\', _) => pattern += &escape(&chars.next().ok_or(INVALID)?.to_string()),
-            _ => pattern += &escape(&c.to_string()),
-        }
-    }
-    crate::regex(&pattern).or(Err(INVALID))
-}
-
-/// Converts a path such as `.data[0].first-name` to a JSONPath.
-fn json_path(path: &str) -> Result<String, Loss> {
-    static STEP: LazyLock<Regex> = LazyLock::new(|| {
-        Regex::new(r"^(?:([A-Za-z_][0-9A-Za-z_]*)|([^\[\]]*))((?:\[[0-9]+\])*)$")
-            .expect("a valid pattern")
-    });
-    let mut converted = "$".to_owned();
-    if VARIABLE.is_match(path) {
-        return Err(NO_VARIABLE);
-    }
-    for step in path.split('.') {
-        let step = STEP.captures(step).ok_or("Gatus knows only keys and indexes in a path")?;
-        if let Some(word) = step.get(1) {
-            converted += &format!(".{}", word.as_str());
-        } else if !step[2].is_empty() {
-            converted += &format!("[{}]", Value::from(&step[2]));
-        }
-        converted += &step[3];
-    }
-    Ok(converted)
 }
 
 /// What all conditions of an endpoint require.
@@ -400,14 +395,7 @@ impl Expected {
         let Condition { function, path, operator, .. } = *condition;
         let days = || Ok::<_, Loss>(Some(condition.milliseconds()?.div_ceil(DAY_MS).max(1)));
         match (function, condition.placeholder.as_str(), operator, of.kind) {
-            (_, "BODY", _, Kind::Http) => {
-                self.body.push(if path.is_empty() {
-                    condition.on_text()
-                } else {
-                    condition.on_json()
-                }?);
-                return Ok(condition.kept_in_body());
-            }
+            (_, "BODY", _, Kind::Http) => return self.add_body(condition),
             ("", "STATUS", _, Kind::Http) | ("", "DNS_RCODE", _, Kind::Dns) => {
                 self.narrow(condition)?;
             }
@@ -450,6 +438,19 @@ impl Expected {
             _ => return Err(NO_EQUIVALENT),
         }
         Ok(Kept::Exactly)
+    }
+
+    /// Adds a condition on the body of an HTTP response.
+    fn add_body(&mut self, condition: &Condition<'_>) -> Result<Kept, Loss> {
+        let path = condition.path;
+        self.body.push(if path.is_empty() { condition.on_text() } else { condition.on_json() }?);
+        // Gatus takes a list or a number as the body for the value of each key.
+        let is_object = json!({"matches": r"^\s*\{"});
+        let begins_with_key = path.starts_with('.') && !path.starts_with(".[");
+        if begins_with_key && condition.is_negative() && !self.body.contains(&is_object) {
+            self.body.push(is_object);
+        }
+        Ok(condition.kept_in_body())
     }
 
     fn narrow(&mut self, condition: &Condition<'_>) -> Result<(), Loss> {

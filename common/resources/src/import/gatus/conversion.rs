@@ -15,6 +15,13 @@ use super::source::{Source, VARIABLE, keys};
 use crate::import::nodes::{Refusal, mapping, text};
 use crate::import::report::{Document, Imported, Invalid, Report};
 use crate::import::secrets::has_secret;
+use crate::written_keys::{has_key, has_key_in_query};
+
+/// A variable whose name ends with one of these words holds no credential.
+const HARMLESS_WORDS: &str = "host hostname domain port region zone env environment stage version \
+    lang language locale";
+/// These headers hold no credential, even if their value looks random.
+const HARMLESS_HEADERS: &str = "accept accept-language content-type host origin user-agent";
 
 /// The name of a field in JSON, XML, GraphQL or a form, and its value if that is a variable.
 static FIELD: LazyLock<Regex> = LazyLock::new(|| {
@@ -39,6 +46,8 @@ pub(super) struct Conversion<'s> {
     pub(super) routes: BTreeMap<String, String>,
     /// The types of all alerts so far.
     pub(super) alert_types: BTreeSet<String>,
+    /// The places of the providers' overrides that alerts have used so far.
+    pub(super) used_overrides: BTreeSet<Place>,
     /// The name of each secret, by the text that it stands for.
     secrets: BTreeMap<String, String>,
     /// The variables that hold a credential somewhere, and so are secrets everywhere.
@@ -55,6 +64,7 @@ impl<'s> Conversion<'s> {
             receivers: BTreeMap::new(),
             routes: BTreeMap::new(),
             alert_types: BTreeSet::new(),
+            used_overrides: BTreeSet::new(),
             secrets: BTreeMap::new(),
             secret_variables: BTreeSet::new(),
             lost_settings: BTreeSet::new(),
@@ -68,9 +78,13 @@ impl<'s> Conversion<'s> {
 
     /// Whether a text has a credential, or a variable that holds one.
     pub(super) fn is_private(&self, text: &str) -> bool {
+        has_secret(text) || has_key_in_query(text) || self.has_secret_variable(text)
+    }
+
+    pub(super) fn has_secret_variable(&self, text: &str) -> bool {
         let is_secret =
             |name: &str| is_credential_name(name) || self.secret_variables.contains(name);
-        has_secret(text) || VARIABLE.captures_iter(text).any(|found| is_secret(&found[1]))
+        VARIABLE.captures_iter(text).any(|found| is_secret(&found[1]))
     }
 
     /// Selects the file of a place for the report's next note, and returns the place in that file.
@@ -181,7 +195,7 @@ impl<'s> Conversion<'s> {
 
     /// A body without credentials, or `None` if the text itself contains one.
     pub(super) fn public_body(&mut self, at: &Node, body: &str) -> Option<String> {
-        if has_secret_url(body) {
+        if has_secret_url(body) || has_key(body) {
             return None;
         }
         let fields = FIELD.captures_iter(body).filter(|field| is_credential_name(&field[1]));
@@ -189,9 +203,7 @@ impl<'s> Conversion<'s> {
         let variables = fields.map(|field| field.get(2)).chain(logins);
         let secret: BTreeSet<&str> =
             variables.map(|name| Some(name?.as_str())).collect::<Option<_>>()?;
-        Some(
-            self.hide_variables(at, body, |name| secret.contains(name) || is_credential_name(name)),
-        )
+        Some(self.hide_variables(at, body, |name| secret.contains(name) || may_be_secret(name)))
     }
 
     /// The `headers` of an endpoint or a provider, with secrets in place of credentials.
@@ -204,7 +216,11 @@ impl<'s> Conversion<'s> {
         for (name, at) in mapping(of, "headers")?.map(Node::sorted_entries).unwrap_or_default() {
             let value = text(at)?;
             let scheme = ["Bearer ", "Basic ", "Token "].into_iter().find(|s| value.starts_with(s));
-            let is_secret = is_credential_name(name) || scheme.is_some() || has_secret_url(value);
+            let is_harmless = has_word(HARMLESS_HEADERS, &name.to_ascii_lowercase());
+            let is_secret = is_credential_name(name)
+                || scheme.is_some()
+                || has_secret_url(value)
+                || !is_harmless && has_key(value);
             let public = if is_secret && !value.is_empty() {
                 let (scheme, credential) = value.split_at(scheme.map_or(0, str::len));
                 let content = match scheme.trim() {
@@ -214,7 +230,8 @@ impl<'s> Conversion<'s> {
                 let secret = self.secret(at, credential, &format!("{owner} {name}"), &content);
                 format!("{scheme}{}", reference(&secret))
             } else {
-                self.hide_variables(at, value, is_credential_name)
+                let is_secret = if is_harmless { is_credential_name } else { may_be_secret };
+                self.hide_variables(at, value, is_secret)
             };
             headers.insert(name.to_owned(), public.into());
         }
@@ -240,10 +257,18 @@ impl<'s> Conversion<'s> {
         }
         if !flags.is_empty() {
             let flags = Vec::from_iter(flags).join(" ");
-            imported.notes.push(format!("variables are parameters now: pass {flags}"));
+            imported.notes.push(format!(
+                "variables are parameters now, which each viewer can read: pass {flags}"
+            ));
         }
         imported
     }
+}
+
+/// Whether a variable that a request sends must be a secret, because its name leaves a doubt.
+pub(super) fn may_be_secret(variable: &str) -> bool {
+    let last = variable.rsplit('_').next().unwrap_or_default().to_ascii_lowercase();
+    is_credential_name(variable) || !has_word(HARMLESS_WORDS, &last)
 }
 
 /// Whether a text in any syntax has a URL with a credential.

@@ -5,14 +5,15 @@ use probity_proto::secret_refs::{is_credential_name, reference};
 use probity_proto::units::format_duration;
 use serde_json::{Value, json};
 
-use super::conditions::{Exchange, Expected, Kept, Kind};
-use super::conversion::Conversion;
+use super::conditions::{CREDENTIAL, Exchange, Expected, Kept, Kind};
+use super::conversion::{Conversion, may_be_secret};
 use super::source::{VARIABLE, overlay};
 use crate::blackbox::proxy_url;
 use crate::import::nodes::{
     Refusal, duration, flag, given, list, mapping, required, text, text_of, texts,
 };
 use crate::import::secrets::has_secret;
+use crate::written_keys::{has_key, is_key};
 
 const SECOND_US: u64 = 1_000_000;
 const DAY_US: u64 = 86_400 * SECOND_US;
@@ -61,7 +62,10 @@ struct Endpoint<'n> {
 impl Conversion<'_> {
     pub(super) fn external_endpoint(&mut self, node: &Node, name: &str) -> Result<Check, Refusal> {
         self.ignore_other_keys(node, &format!("{SHARED_KEYS} token heartbeat"));
-        let heartbeat = mapping(node, "heartbeat")?.map(|node| duration(node, "interval"));
+        let heartbeat = mapping(node, "heartbeat")?.map(|node| {
+            self.ignore_other_keys(node, "interval");
+            duration(node, "interval")
+        });
         let interval_us = heartbeat.transpose()?.flatten().unwrap_or(0);
         let content = "a token for only this job (16 to 256 letters, digits, - or _)";
         let token = self.new_secret(required(node, "token")?, &format!("{name} token"), content);
@@ -157,7 +161,12 @@ impl Conversion<'_> {
         let mut is_status_lost = false;
         for condition in list(node, "conditions")? {
             let (text, place) = (text(condition)?, condition.place());
-            match expected.add(text, exchange) {
+            let kept = if self.has_secret_variable(text) {
+                Err(CREDENTIAL)
+            } else {
+                expected.add(text, exchange)
+            };
+            match kept {
                 Ok(Kept::Exactly) => {}
                 Ok(Kept::Differently(how)) => self.note(place, &format!("differs: {how}")),
                 Ok(Kept::Partly(missing)) => self.lose(place, missing),
@@ -191,6 +200,14 @@ impl Conversion<'_> {
         spec["timeout"] = format_duration(timeout_us.min(longest_us)).into();
         let duration_max_us = expected.duration_max_ms.map(|ms| ms.saturating_mul(1_000));
         set(spec, "maxDuration", duration_max_us.map(format_duration));
+        let is_safe_to_repeat = match endpoint.exchange.kind {
+            Kind::Http => {
+                matches!(spec["http"]["method"].as_str(), None | Some("GET" | "HEAD" | "OPTIONS"))
+            }
+            Kind::Tcp | Kind::Udp | Kind::Tls | Kind::WebSocket => !endpoint.exchange.has_body,
+            Kind::Dns | Kind::Icmp | Kind::StartTls | Kind::Grpc | Kind::Ssh => true,
+        };
+        set(spec, "placement", (!is_safe_to_repeat).then(|| json!({"count": 1})));
         set(spec, "invert", expected.is_inverted.then_some(true));
         set(
             spec,
@@ -365,18 +382,30 @@ impl Conversion<'_> {
         let host_at = url.find("://").map_or(0, |at| at + 3);
         let path_at = url[host_at..].find(['/', '?']).map_or(url.len(), |at| host_at + at);
         let (origin, rest) = url.split_at(path_at);
-        let mut public = origin.to_owned();
-        for part in rest.split_inclusive(['?', '&']) {
+        let (path, query) = rest.split_at(rest.find('?').unwrap_or(rest.len()));
+        let segments = path.split('/').map(|segment| {
+            if !has_key(segment) {
+                return self.hide_variables(at, segment, is_credential_name);
+            }
+            let content = "the decoded segment of this URL's path that looks like a key";
+            reference(&self.secret(at, segment, &format!("{name} path"), content))
+        });
+        let mut public = format!("{origin}{}", Vec::from_iter(segments).join("/"));
+        for part in query.split_inclusive(['?', '&']) {
             let (pair, joint) = part.split_at(part.trim_end_matches(['?', '&']).len());
             public += &match pair.split_once('=') {
-                Some((key, value))
-                    if is_credential_name(key) && !value.is_empty() || has_secret(value) =>
-                {
+                Some((key, value)) if is_key(key, value) || has_secret(value) => {
                     let content = format!("the decoded value of {key}");
                     let secret = self.secret(at, value, &format!("{name} {key}"), &content);
                     format!("{key}={}", reference(&secret))
                 }
-                Some(_) | None => self.hide_variables(at, pair, is_credential_name),
+                None if has_key(pair) => {
+                    let content = "the decoded part of this URL's query that looks like a key";
+                    reference(&self.secret(at, pair, &format!("{name} query"), content))
+                }
+                Some(_) => self.hide_variables(at, pair, may_be_secret),
+                // Such a variable can be a whole query, which a secret would percent-encode.
+                None => self.hide_variables(at, pair, is_credential_name),
             };
             public += joint;
         }

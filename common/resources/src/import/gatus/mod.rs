@@ -8,6 +8,7 @@ mod alerts;
 mod conditions;
 mod conversion;
 mod endpoint;
+mod operands;
 mod source;
 
 use std::collections::BTreeSet;
@@ -30,7 +31,7 @@ const KEPT_KEYS: &str = "endpoints external-endpoints suites alerting maintenanc
 const SERVER_KEYS: &str = "storage web metrics debug concurrency connectivity \
     disable-monitoring-lock skip-invalid-config-update";
 const LOST_KEYS: &str = "security remote tunneling announcements";
-/// The status page shows none of the details that these keys of an endpoint hide.
+/// The details that these keys of an endpoint hide stay hidden only on the status page.
 const HIDING_KEYS: &str = "hide-conditions hide-hostname hide-url hide-port hide-errors \
     dont-resolve-failed-conditions";
 
@@ -134,6 +135,12 @@ impl Conversion<'_> {
         let alerts = self.alerts(node)?;
         self.add_alerts(&alerts, check.interval_us, &mut probe)?;
         self.add(node, &probe)?;
+        if key == "endpoints" && probe.spec.get("placement").is_none() {
+            self.report.advise(
+                "differs: a probe without placement.count runs on three probers (one in each zone, \
+                 if there are more), so its target gets three times the requests",
+            );
+        }
 
         let mut names = vec![name.clone()];
         if let Some(spec) = check.domain {
@@ -152,9 +159,20 @@ impl Conversion<'_> {
             }
         }
         if let Some(ui) = given(node, "ui") {
-            self.lose_other_settings(ui, HIDING_KEYS);
+            self.note_ui(ui);
         }
         Ok(Some(Service { node, name: title, group, probe: name }))
+    }
+
+    /// Reports the `ui` of an endpoint.
+    fn note_ui(&mut self, ui: &Node) {
+        self.lose_other_settings(ui, HIDING_KEYS);
+        for (key, place) in keys(ui).filter(|(key, _)| has_word(HIDING_KEYS, key)) {
+            if flag(ui, key) != Ok(Some(false)) {
+                let what = format!("{key}: only the status page hides this, and alerts show it");
+                self.lose_setting(place, &what);
+            }
+        }
     }
 
     /// Adds the probe of an endpoint's domain, which notifies all receivers of the endpoint.
@@ -201,6 +219,9 @@ impl Conversion<'_> {
         let ui = overlay(&[given(root, "ui")], root.place_of("ui"));
         self.lose_other_settings(&ui, "header title link logo");
         let titles = [text_of(&ui, "header")?, text_of(&ui, "title")?];
+        if !titles.contains(&"") && titles[0] != titles[1] {
+            self.note(ui.place_of("title"), "differs: the header is also the page's title");
+        }
         let title = titles.into_iter().find(|title| !title.is_empty()).unwrap_or("Status");
         let mut spec = json!({"title": title, "showUptime": true});
         for (key, field) in [("link", "homeUrl"), ("logo", "logo")] {
@@ -244,10 +265,6 @@ impl Conversion<'_> {
                 self.lose_setting(place, key);
             }
         }
-        for (provider, place) in given(root, "alerting").into_iter().flat_map(keys) {
-            if !self.alert_types.contains(provider) {
-                self.note(place, &format!("ignored: {provider}, which no imported alert uses"));
-            }
-        }
+        self.note_unused_providers();
     }
 }
