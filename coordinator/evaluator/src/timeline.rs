@@ -138,16 +138,17 @@ impl Timeline {
         self.reach_back(&self.outages_of_zones(zones), at_us)
     }
 
-    /// Each zone sees a change at its own moment, so a failure can move with one good run between.
+    /// Only good runs separate two failures. Each zone sees a change at its own moment, so a
+    /// failure can move with one good run between.
     fn reach_back(&self, times: &[Range<i64>], at_us: i64) -> i64 {
         let has_zones = self.failures.iter().any(|failure| failure.zone != self.failures[0].zone);
         let mut start_us = at_us;
         for time in times.iter().rev() {
             let pause = time.end..start_us;
-            let has_moved = || {
-                pause.end - pause.start < self.interval_us && self.good_runs(&pause) < RECOVERY_RUNS
-            };
-            if pause.is_empty() || has_zones && has_moved() {
+            let length_us = pause.end - pause.start;
+            let has_moved = has_zones && length_us < self.interval_us;
+            let needed = if has_moved { RECOVERY_RUNS } else { 1 };
+            if pause.is_empty() || length_us <= GAP_US_MAX && self.good_runs(&pause) < needed {
                 start_us = start_us.min(time.start);
             }
         }
@@ -236,8 +237,8 @@ impl Timeline {
         let times = union(self.failures.iter().map(|failure| failure.time_us.clone()));
         let lasting =
             Vec::from_iter(self.streaks.iter().filter(|s| s.is_lasting(self.interval_us)));
-        let has_lasted_until = |at_us: i64| {
-            lasting.iter().any(|s| s.first_us < at_us && at_us <= s.last_us + 2 * self.interval_us)
+        let lasts_until = |streak: &Streak, at_us: i64| {
+            streak.last_us < at_us && at_us <= streak.last_us + 2 * self.interval_us
         };
         let lasts_from = |at_us: i64| {
             lasting.iter().any(|s| (at_us..at_us + self.interval_us).contains(&s.first_us))
@@ -246,14 +247,20 @@ impl Timeline {
             let good = self.good_runs(&(before.end..after.start));
             good < RECOVERY_RUNS
                 || good <= PAUSE_RUNS_MAX
-                    && !has_lasted_until(before.end)
+                    && !lasting.iter().any(|streak| lasts_until(streak, before.end))
                     && !lasts_from(after.start)
         };
         let mut periods = Vec::new();
         for parts in times.chunk_by(is_pause) {
             let time_us = parts[0].start..parts[parts.len() - 1].end;
             let mut period = self.period(&time_us);
-            period.is_scattered &= !has_lasted_until(time_us.end);
+            // A prober that still fails after the period is not what ended there.
+            let still_fails = |streak: &Streak| {
+                let mut own = self.streaks.iter().filter(|s| s.prober == streak.prober);
+                period.good_us.is_some() && own.all(|s| s.is_bad || s.first_us < streak.first_us)
+            };
+            let mut ended = lasting.iter().filter(|streak| !still_fails(streak));
+            period.is_scattered &= !ended.any(|streak| lasts_until(streak, time_us.end));
             periods.push(period);
         }
         periods

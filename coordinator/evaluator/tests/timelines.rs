@@ -126,6 +126,22 @@ fn failure_reaches_back_across_zones_but_not_to_an_old_problem() {
 }
 
 #[test]
+fn failure_reaches_back_across_missing_runs_but_not_across_a_good_one() {
+    for (history, expected) in [(".x___xxx", 1), (".x._xxxx", 4)] {
+        assert_eq!(timeline(history).start_of(6 * INTERVAL, 0) / INTERVAL, expected, "{history}");
+    }
+}
+
+#[test]
+fn scattered_errors_go_on_while_one_prober_has_only_bad_runs() {
+    let timeline = timeline(".x.x...x. ..xxxxxxx .x..x....").without_lone_probers();
+
+    let periods = timeline.periods();
+    assert_eq!(draw(&periods), "1-8~");
+    assert!(timeline.keeps_failing(&periods[0]));
+}
+
+#[test]
 fn failure_gets_worse_only_when_another_zone_begins_to_fail() {
     for (histories, expected) in [(".xxxxxxx|....xx_x", Some(4)), (".xxxx_xx|.xxxx_xx", None)] {
         let onset_us = timeline(histories).latest_onset_us(INTERVAL..7 * INTERVAL);
