@@ -16,6 +16,9 @@ use crate::convert::time;
 use crate::zones::names;
 use crate::{evidence, triggers};
 
+/// A zone is named for recurring failures until it has had none for this many intervals.
+const RECENT_INTERVALS: u64 = 5;
+
 /// The whole status of a check.
 pub(crate) fn describe(assessor: &mut Assessor, state: &State, check: &CheckRecord) -> Health {
     let observed = assessor.observe(state, check);
@@ -109,6 +112,10 @@ fn add_degradation(
             }
             zones.extend(named.iter().cloned());
         }
+        // The alert has named its zones some time ago, and the errors can have moved since.
+        if health.reason == Some(HealthReason::RecurringFailures) && !zones.is_empty() {
+            zones = recently_failed_zones(state, check);
+        }
     }
     for finding in verdict::findings(state, &check.check) {
         if let Finding::PathBroken { zones: labels, probers } = finding {
@@ -122,6 +129,13 @@ fn add_degradation(
         }
     }
     add_zones(health, state, check, &zones);
+}
+
+fn recently_failed_zones(state: &State, check: &CheckRecord) -> BTreeSet<String> {
+    let since_us = state.now().saturating_sub_unsigned(RECENT_INTERVALS * check.interval_us);
+    let failed = counted_votes(state, check).filter(|voter| voter.last_bad_at_us >= since_us);
+    let probers = failed.filter_map(|voter| state.probers.get(&voter.prober));
+    probers.map(|prober| zone::of(prober).to_owned()).collect()
 }
 
 fn add_recovery(health: &mut Health, assessor: &mut Assessor, state: &State, check: &CheckRecord) {
