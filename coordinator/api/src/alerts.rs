@@ -258,7 +258,7 @@ pub(crate) fn undelivered(r: &OutboxRecord) -> Object<wire::Undelivered> {
         since: time(r.undelivered_since_us),
         attempts: r.attempts,
         last_attempt_at: time(r.attempted_at_us),
-        next_attempt_at: time(r.next_attempt_at_us),
+        next_attempt_at: if r.suppressed { None } else { time(r.next_attempt_at_us) },
         given_up: r.given_up,
     })
 }

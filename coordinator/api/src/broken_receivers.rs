@@ -99,6 +99,9 @@ impl BrokenReceivers {
         let Resource { namespace, name, .. } = receiver;
         let known = ReceiverReach::of(state, receiver, &self.answers);
         if let Some(error) = known.problem.as_ref().or(rows.error.as_ref()) {
+            if known.last.is_some() && known.failure().is_none() {
+                return Some(format!("accepted its last message, but not an earlier one: {error}"));
+            }
             return Some(format!("cannot be notified: {error}"));
         }
         if let Some(error) = known.failure() {

@@ -61,6 +61,8 @@ pub(crate) struct Handling<'a> {
     acknowledged: Option<&'a Acknowledged>,
     held_by: &'a [Hold],
     receivers: Vec<&'a Delivery>,
+    /// The deliveries that have failed so far. A receiver can have accepted another alert.
+    rejected: Vec<&'a Delivery>,
     /// Whether the runs are good again.
     is_over: bool,
     /// When the outage began.
@@ -75,6 +77,7 @@ impl<'a> Handling<'a> {
             acknowledged: alert.acknowledged.as_ref(),
             held_by: &alert.held_by,
             receivers: alert.receivers.iter().collect(),
+            rejected: Vec::new(),
             is_over: alert.outage.as_ref().is_some_and(Outage::is_over),
             began: alert.outage.as_ref().map(|outage| outage.started_at),
         }
@@ -87,6 +90,7 @@ impl<'a> Handling<'a> {
             acknowledged: incident.acknowledged.as_ref(),
             held_by: &incident.held_by,
             receivers: Vec::new(),
+            rejected: Vec::new(),
             is_over: incident.outage.as_ref().is_some_and(Outage::is_over),
             began: incident.outage.as_ref().map(|outage| outage.started_at),
         };
@@ -102,6 +106,7 @@ impl<'a> Handling<'a> {
         if self.receivers.iter().any(is_new) {
             self.receivers.retain(is_new);
         }
+        self.rejected.extend(self.receivers.iter().filter(|d| !knows(d) && d.last_error.is_some()));
         self.receivers.sort_by_key(|delivery| {
             let at = delivery.first_delivered_at;
             (&delivery.receiver, at.is_none(), at, !knows(delivery))
@@ -180,6 +185,7 @@ impl<'a> Handling<'a> {
     pub(crate) fn receivers(&self, now: Now<'_>) -> Vec<(bool, Markup)> {
         let describe = |delivery: &&Delivery| {
             let last = delivery.delivered_at.filter(|_| delivery.delivered);
+            let rejected = self.rejected.iter().find(|other| other.receiver == delivery.receiver);
             let known = html! {
                 (text(&delivery.receiver))
                 @match (delivery.first_delivered_at.or(last), self.held_by.first()) {
@@ -187,6 +193,8 @@ impl<'a> Handling<'a> {
                         ": delivered at " (moment(at, now))
                         @if !delivery.delivered && let Some(error) = &delivery.last_error {
                             ", but not the latest change: " (text(error))
+                        } @else if let Some(other) = rejected {
+                            ", but not each alert: " (optional(&other.last_error))
                         }
                     }
                     _ if delivery.covered => " knows it from an earlier alert",

@@ -75,6 +75,9 @@ fn closing_row(now: Now<'_>, Object { metadata, status, .. }: &Object<Incident>)
                 a href={ "/incidents/" (metadata.namespace) "/" (status.number) } data-row {
                     (mark(Mark::Past)) (incident_subject(status))
                 }
+                @if status.probes.len() > 1 {
+                    " " small { "and " (status.probes.len() - 1) " more" }
+                }
                 @if metadata.namespace != "default" { " " small { (text(&metadata.namespace)) } }
             }
             td {

@@ -172,6 +172,18 @@ fn time_of_the_first_delivery_does_not_move() {
 }
 
 #[test]
+fn one_delivered_alert_does_not_hide_a_rejected_one() {
+    let mut whole = samples::whole();
+    let mut later = whole["status"]["alerts"][0].clone();
+    later["status"]["receivers"] = json!([{"receiver": "oncall", "lastError": "status 500"}]);
+    whole["status"]["alerts"].as_array_mut().expect("a list").push(later);
+
+    let text = words(&incident(&site(), &samples::page_of(&whole)));
+
+    assert!(text.contains(", but not each alert: status 500."), "{text}");
+}
+
+#[test]
 fn probe_counts_each_prober_once() {
     let mut probe = samples::probe("checkout", "up");
     probe["status"]["target"] = json!("3 targets");
