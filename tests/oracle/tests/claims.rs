@@ -45,6 +45,8 @@ pub(crate) enum Status {
     Failing,
     /// No zone fails in which the target has ever worked.
     Up,
+    /// Like `Up`, but one prober can fail among others of its zone.
+    Operational,
     /// The target works from at least one zone.
     Reachable,
     /// No zone fails.

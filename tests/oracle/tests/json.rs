@@ -182,7 +182,7 @@ impl Reader<'_> {
         let status = match state.as_str() {
             Some("down") => Status::AllDown,
             Some("partly") => Status::Failing,
-            Some("working") => Status::Up,
+            Some("working") => Status::Operational,
             _ => Status::NoData,
         };
         self.add(subject, ("state", state), Some(Claim::Is(status)));

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use probity_proto::times::{DAY_US, SECOND_US};
 
 use crate::claims::{Between, Extent, Outage, Subject};
-use crate::history::has;
+use crate::history::{Act, has};
 use crate::truth::{Lane, Streak, Truth};
 
 /// Users would not call two failures one if the target has worked for so many intervals between.
@@ -58,6 +58,16 @@ impl<'a> Outages<'a> {
         first.map(|(_, streak)| streak.first_us)
     }
 
+    /// A stopped coordinator cannot receive a job's reports, so a silence counts anew after it.
+    fn resumed_silences(&self) -> impl Iterator<Item = i64> {
+        let starts = self.truth.past_acts().filter(|(_, act)| *act == Act::StartCoordinator);
+        starts.flat_map(|(start_us, _)| {
+            let jobs = self.lanes.iter().filter(|l| self.truth.history.probes[l.probe].is_job());
+            let runs = jobs.flat_map(move |l| l.between(start_us, start_us + 2 * l.interval_us));
+            runs.filter(|run| run.is_bad).map(|run| run.at_us)
+        })
+    }
+
     fn ends(&self) -> impl Iterator<Item = Between> {
         let last = self.streaks.iter().filter(|(lane, own)| {
             !self.solid.iter().any(|(other, solid)| {
@@ -83,6 +93,7 @@ impl<'a> Outages<'a> {
                 (self.starts().collect(), self.ends().collect())
             }
         };
+        starts.extend(self.resumed_silences());
         starts.retain(|at_us| self.is_near(outage.start, Between::exactly(*at_us)));
         // With "at least", the stated end is only that of the results.
         let is_open = outage.length.is_some_and(|length| length.1 == DAY_US);
@@ -147,15 +158,23 @@ impl<'a> Outages<'a> {
     }
 
     pub(crate) fn has_onset(&self, at: Between) -> bool {
-        self.streaks
-            .iter()
-            .any(|(_, streak)| self.is_near(Some(at), Between::exactly(streak.first_us)))
+        let firsts = self.streaks.iter().map(|(_, streak)| streak.first_us);
+        let mut onsets = firsts.chain(self.resumed_silences());
+        onsets.any(|at_us| self.is_near(Some(at), Between::exactly(at_us)))
     }
 
-    /// The length can end with the last bad run, or now.
+    /// The length can end with the last bad run of a target, or now.
     pub(crate) fn has_lasted(&self, length: Between) -> bool {
-        let last_us = self.streaks.iter().map(|(_, streak)| streak.last_us).max().unwrap_or(0);
-        self.has_onset(Between(last_us - self.slack_us - length.1, self.truth.now_us - length.0))
+        self.streaks.chunk_by(|a, b| a.0.check() == b.0.check()).any(|check| {
+            let last_us = check.iter().map(|(_, streak)| streak.last_us).max().unwrap_or(0);
+            // Only a target that has just been repaired can still count as failing.
+            let is_recent = check
+                .iter()
+                .any(|(lane, streak)| streak.until_us >= self.truth.now_us - 2 * lane.interval_us);
+            let latest_us = self.streaks.iter().map(|(_, streak)| streak.last_us).max();
+            let end_us = if is_recent { last_us } else { latest_us.unwrap_or(0) };
+            self.has_onset(Between(end_us - self.slack_us - length.1, self.truth.now_us - length.0))
+        })
     }
 
     /// Whether the failures of one of the targets have ended at this time.
@@ -163,8 +182,12 @@ impl<'a> Outages<'a> {
         self.streaks.chunk_by(|a, b| a.0.check() == b.0.check()).any(|check| {
             let counted =
                 check.iter().filter(|(lane, _)| lane.has_worked_before(self.truth.now_us));
-            let last = counted.map(|(_, streak)| streak).max_by_key(|streak| streak.last_us);
-            last.is_some_and(|last| self.is_near(Some(at), Between(last.last_us, last.until_us)))
+            // The report of a run of the last second can be on its way.
+            [self.truth.now_us, self.truth.now_us - SECOND_US].into_iter().any(|known_us| {
+                let known = counted.clone().map(|(_, s)| s).filter(|s| s.first_us <= known_us);
+                let last = known.max_by_key(|streak| streak.last_us);
+                last.is_some_and(|s| self.is_near(Some(at), Between(s.last_us, s.until_us)))
+            })
         })
     }
 

@@ -44,7 +44,7 @@ pub(crate) enum Meaning {
 }
 
 use Meaning::*;
-use Status::{AllDown, Down, Failed, Failing, NoData, Reachable, Resolved, Up};
+use Status::{AllDown, Down, Failed, Failing, NoData, Operational, Reachable, Resolved, Up};
 
 /// The first phrase that matches at a position counts. `a|b` matches either word, `a?` may be
 /// absent, and `^` is the start of the line.
@@ -140,9 +140,9 @@ pub(crate) const PHRASES_OF_REPORTS: &[(&str, &[Meaning])] = &[
     ("^ {who} down in {zones}", &[Is(Failing), FailsFrom]),
     ("^ {who} down", &[Is(AllDown)]),
     ("^ {who} degraded", &[Is(Failing)]),
-    ("^ {who} operational", &[Is(Up)]),
+    ("^ {who} operational", &[Is(Operational)]),
     ("^ {who} no data", &[Is(NoData)]),
-    ("all services are operational", &[AllAre(Up)]),
+    ("all services are operational", &[AllAre(Operational)]),
     ("{percent} uptime down for {length}", &[Uptime, Downtime]),
     ("{percent} uptime", &[Uptime]),
     ("uptime {percent} down {length}", &[Uptime, Downtime]),

@@ -99,6 +99,12 @@ impl View<'_> {
         named.all(|zone| self.lanes.iter().any(|lane| lane.zone == zone && is_true(lane)))
     }
 
+    /// Whether something is true for most probers in the zone of a lane, for its target.
+    fn most_of_zone(&self, lane: &Lane<'_>, is_true: impl Fn(&Lane<'_>) -> bool) -> bool {
+        let zone = self.lanes.iter().filter(|l| (l.check(), l.zone) == (lane.check(), lane.zone));
+        2 * zone.clone().filter(|one| is_true(one)).count() > zone.count()
+    }
+
     fn checks(&self) -> impl Iterator<Item = &[Lane<'_>]> {
         self.lanes.chunk_by(|a, b| a.check() == b.check()).filter(|check| !check[0].is_removed)
     }
@@ -130,7 +136,9 @@ impl View<'_> {
         let (is_true, why) = match status {
             Status::AllDown => (
                 self.current().any(|lane| self.has_just_failed(lane))
-                    && self.current().all(|lane| self.has_just_failed(lane) || is_stale(lane)),
+                    && self.current().all(|lane| {
+                        self.most_of_zone(lane, |one| self.has_just_failed(one) || is_stale(one))
+                    }),
                 "a zone or a target works",
             ),
             Status::Down => {
@@ -138,6 +146,10 @@ impl View<'_> {
             }
             Status::Failing => (self.current().any(|lane| self.may_fail(lane)), "it was repaired"),
             Status::Up => (!is_any_down && !self.current().any(has_broken), "a zone fails"),
+            Status::Operational => (
+                !is_any_down && !self.current().any(|lane| self.most_of_zone(lane, has_broken)),
+                "a zone fails",
+            ),
             Status::Reachable => (!is_any_down, "all zones fail"),
             Status::Resolved => {
                 (!self.current().any(|lane| self.surely_fails(lane)), "a zone still fails")
