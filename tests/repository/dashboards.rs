@@ -3,7 +3,7 @@
 //!
 //! `PROBITY_WRITE=1 cargo test --test repository dashboards` writes the files. Without it the test
 //! fails if they are outdated. A new metric appears on the dashboard by itself, and an alert on a
-//! removed metric fails the test. `tests/dashboard/run` evaluates the queries in Prometheus.
+//! removed metric fails the test. `tests/system/dashboard/run` evaluates the queries in Prometheus.
 
 mod details;
 mod grafana;

@@ -18,7 +18,7 @@ full_cheap=(style repository custom-resources examples)
 system_waiting=(real-weather quiet-hour soak)
 system_alone=(deny more-seeds new-seeds fuzz upgrade bad-days game-day-kills differences vm
     drills explore tutorial packages crates cross kubernetes live-burn-alerts journeys second-look
-    dashboard playwright failover own-traffic gateways places imported-slos gatus years)
+    dashboard playwright failover own-traffic gateways zones imported-slos gatus years)
 declare -A steps_of=(
     [basic]="style build repository ${basic_real_time[*]} ${basic_pure[*]}"
     [full]="install full-build ${full_cheap[*]} ${full_real_time[*]} ${full_browser[*]}
@@ -180,13 +180,13 @@ step_burn_alerts() {
 step_imported_slos() { with "prometheus python3" tests/burn_alerts/imports.py; }
 step_gatus() {
     if command -v gatus >/dev/null; then
-        with "python3 ip openssl" tests/gatus/run
+        with "python3 ip openssl" tests/system/gatus/run
     else
         # Neither Debian nor conda-forge has Gatus, so this is not a failure in CI either.
-        CI='' tests/support/skip tests/gatus/run "gatus is not installed"
+        CI='' tests/support/skip tests/system/gatus/run "gatus is not installed"
     fi
 }
-step_dashboard() { with "prometheus python3 openssl" tests/dashboard/run; }
+step_dashboard() { with "prometheus python3 openssl" tests/system/dashboard/run; }
 step_live_burn_alerts() {
     with "prometheus python3" tests/burn_alerts/run --seeds 200
     with "prometheus python3" tests/burn_alerts/ratios.py 200
@@ -200,7 +200,7 @@ step_runner() {
     with "npm chromium pg_ctlcluster /usr/sbin/sshd /usr/lib/nagios/plugins/check_pgsql" \
         tests/runner/run test_probes test_cells.Isolated.test_isolation
 }
-step_second_look() { with "python3 nginx knotd dnsmasq nft openssl" tests/second_look/run; }
+step_second_look() { with "python3 nginx knotd dnsmasq nft openssl" tests/system/second_look/run; }
 step_toxiproxy() { with python3 tests/toxiproxy/run; }
 step_operator() { with "micromamba jq lua5.1 openssl python3" tests/kubernetes/without-nodes; }
 step_odd_servers() { with python3 tests/odd_servers/run; }
@@ -240,26 +240,28 @@ step_deny() {
     fi
 }
 step_upgrade() { PROBITY_NEW=${PROBITY:-$built_program} with "python3 git" tests/upgrade/run; }
-step_bad_days() { with "prometheus-alertmanager python3" tests/bad_days/run; }
+step_bad_days() { with "prometheus-alertmanager python3" tests/system/own_failures/run; }
 step_quiet_hour() {
-    with "prometheus-alertmanager python3 git" tests/bad_days/run --only quiet_hour
+    with "prometheus-alertmanager python3 git" tests/system/own_failures/run --only quiet_hour
 }
 step_real_weather() {
     with "prometheus prometheus-alertmanager prometheus-blackbox-exporter python3" \
-        tests/weather/hour
+        tests/system/alert_noise/run
 }
-step_soak() { with python3 tests/soak/run; }
-step_game_day_kills() { with python3 tests/game_day_kills.py "${PROBITY:-$built_program}"; }
-step_drills() { with "prometheus-alertmanager openssl python3" tests/drills/run; }
-step_explore() { with "python3 nginx dnsmasq redis-server" tests/explore/run; }
-step_failover() { with "python3 ip redis-server redis-cli" tests/failover/run; }
-step_gateways() { with "python3 ip nginx pgbouncer redis-server openssl curl" tests/gateways/run; }
-step_places() { with "python3 ip nft nginx squid dnsmasq openssl curl" tests/places/run; }
-step_years() { with "python3 ip openssl age-keygen" tests/years/run; }
-step_own_traffic() { with "python3 ip dnsmasq dig" tests/failover/own-traffic; }
+step_soak() { with python3 tests/system/soak/run; }
+step_game_day_kills() { with python3 tests/system/game_day_kills.py "${PROBITY:-$built_program}"; }
+step_drills() { with "prometheus-alertmanager openssl python3" tests/system/drills/run; }
+step_explore() { with "python3 nginx dnsmasq redis-server" tests/system/explore/run; }
+step_failover() { with "python3 ip redis-server redis-cli" tests/system/failover/run; }
+step_gateways() {
+    with "python3 ip nginx pgbouncer redis-server openssl curl" tests/system/gateways/run
+}
+step_zones() { with "python3 ip nft nginx squid dnsmasq openssl curl" tests/system/zones/run; }
+step_years() { with "python3 ip openssl age-keygen" tests/system/renewal_and_restore/run; }
+step_own_traffic() { with "python3 ip dnsmasq dig" tests/system/failover/own-traffic; }
 step_journeys() { with "npm chromium" tests/runner/run test_cells test_projects test_example; }
 step_playwright() { with "npm chromium openssl" tests/runner/run test_comparison; }
-step_tutorial() { with "python3 ip" tests/tutorial; }
+step_tutorial() { with "python3 ip" tests/system/tutorial; }
 step_differences() { with python3 tests/differences/run; }
 step_vm() {
     if [ "$(uname -m)" = x86_64 ] && apt-cache show linux-image-cloud-amd64 >/dev/null 2>&1; then
@@ -270,14 +272,14 @@ step_vm() {
     fi
 }
 step_packages() {
-    with "mmdebstrap jq man containerd micromamba rpm qemu-system-x86_64" tests/packages/run
+    with "mmdebstrap jq man containerd micromamba rpm qemu-system-x86_64" tests/system/packages/run
 }
-step_crates() { tests/packages/crates --features full; }
+step_crates() { tests/system/packages/crates --features full; }
 step_cross() {
     if command -v micromamba >/dev/null; then
-        tests/cross
+        tests/system/cross
     else
-        tests/support/skip tests/cross "micromamba is not installed"
+        tests/support/skip tests/system/cross "micromamba is not installed"
     fi
 }
 step_kubernetes() { with "" tests/kubernetes/run && with "" tests/kubernetes/run three_nodes; }

@@ -1,4 +1,5 @@
-//! Tests of the import of Gatus. `tests/gatus/run` compares the probes' results with Gatus itself.
+//! Tests of the import of Gatus. `tests/system/gatus/run` compares the probes' results with
+//! Gatus itself.
 
 use probity_resources::import::{Imported, gatus};
 use probity_resources::{SourceFile, parse, parse_with};

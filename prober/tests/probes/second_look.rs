@@ -1,5 +1,5 @@
-//! What a second look sends, and what it must not. tests/second_look/ judges its causes with real
-//! servers.
+//! What a second look sends, and what it must not. tests/system/second_look/ judges its causes
+//! with real servers.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

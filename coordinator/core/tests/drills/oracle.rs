@@ -1,5 +1,5 @@
 //! Drills a table of probes and routes, causes each failure, and compares who is told and when.
-//! `tests/drills/run` does the same with real servers, for the modes that depend on them.
+//! `tests/system/drills/run` does the same with real servers, for the modes that depend on them.
 
 use std::collections::BTreeMap;
 
