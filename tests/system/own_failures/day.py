@@ -24,7 +24,7 @@ GATEWAY_PORT = 17794
 
 @dataclass
 class Host:
-    """The troubles of one host. See host.c."""
+    """The failures of one host. See host.c."""
 
     clock_seconds: int = 0
     disk_hangs: bool = False
@@ -49,11 +49,11 @@ class Day(Cluster):
         self.library = directory / "host.so"
         source = os.path.join(os.path.dirname(__file__), "host.c")
         subprocess.run(["cc", "-shared", "-fPIC", "-o", self.library, source], check=True)
-        self.trouble(Host(), *MEMBERS, *PROBERS)
+        self.set_host(Host(), *MEMBERS, *PROBERS)
 
-    def trouble(self, host, *names):
+    def set_host(self, host, *names):
         for name in names:
-            path = self.directory / f"{name}.troubles"
+            path = self.directory / f"{name}.failures"
             path.touch()
             with path.open("r+b") as file:
                 file.write(struct.pack("5q", *astuple(host)))
@@ -61,7 +61,7 @@ class Day(Cluster):
     def start(self, program, *names):
         plain = self.environment
         for name in names:
-            preload = {"LD_PRELOAD": str(self.library), "TROUBLES": f"{name}.troubles"}
+            preload = {"LD_PRELOAD": str(self.library), "FAILURES": f"{name}.failures"}
             self.environment = plain | preload
             super().start(program, name)
         self.environment = plain
@@ -76,8 +76,8 @@ class Day(Cluster):
         init += [f"--coordinator={member}={self.host}" for member in MEMBERS]
         init += [f"--prober={prober}" for prober in PROBERS]
         # The certificates must be valid for a member whose clock is behind.
-        self.trouble(Host(clock_seconds=-3600), "ca")
-        past = {"LD_PRELOAD": str(self.library), "TROUBLES": "ca.troubles"}
+        self.set_host(Host(clock_seconds=-3600), "ca")
+        past = {"LD_PRELOAD": str(self.library), "FAILURES": "ca.failures"}
         subprocess.run(
             [self.client, *init], cwd=self.directory, env=past, check=True, capture_output=True
         )

@@ -1,4 +1,4 @@
-/* Preloaded into a server, this library gives its host the troubles that the file TROUBLES names.
+/* Preloaded into a server, this library gives its host the failures that the file FAILURES names.
  * The test changes that file while the server runs. */
 
 #define _GNU_SOURCE
@@ -13,7 +13,7 @@
 #include <unistd.h>
 
 /* The fields of `Host` in day.py. */
-struct troubles {
+struct failures {
     int64_t clock_seconds;
     int64_t disk_hangs;
     int64_t unreachable_port;
@@ -22,28 +22,28 @@ struct troubles {
     int64_t detour_to;
 };
 
-static const struct troubles none;
-static const volatile struct troubles *troubles = &none;
+static const struct failures none;
+static const volatile struct failures *failures = &none;
 
-__attribute__((constructor)) static void open_troubles(void) {
-    int file = open(getenv("TROUBLES"), O_RDONLY | O_CLOEXEC);
+__attribute__((constructor)) static void open_failures(void) {
+    int file = open(getenv("FAILURES"), O_RDONLY | O_CLOEXEC);
     void *mapped = mmap(NULL, sizeof none, PROT_READ, MAP_SHARED, file, 0);
     if (mapped == MAP_FAILED) {
         abort();
     }
-    troubles = mapped;
+    failures = mapped;
 }
 
 int clock_gettime(clockid_t clock, struct timespec *now) {
     int result = (int)syscall(SYS_clock_gettime, clock, now);
     if (result == 0 && (clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE)) {
-        now->tv_sec += troubles->clock_seconds;
+        now->tv_sec += failures->clock_seconds;
     }
     return result;
 }
 
 int fdatasync(int file) {
-    while (troubles->disk_hangs) {
+    while (failures->disk_hangs) {
         sleep(1);
     }
     return (int)syscall(SYS_fdatasync, file);
@@ -55,11 +55,11 @@ int connect(int socket, const struct sockaddr *address, socklen_t length) {
     }
     struct sockaddr_in to = *(const struct sockaddr_in *)address;
     int port = ntohs(to.sin_port);
-    if (port == troubles->unreachable_port) {
+    if (port == failures->unreachable_port) {
         errno = EHOSTUNREACH;
         return -1;
     }
-    if (port >= troubles->detour_from && port < troubles->detour_to) {
+    if (port >= failures->detour_from && port < failures->detour_to) {
         to.sin_port = htons(port + 1000);
     }
     return (int)syscall(SYS_connect, socket, &to, sizeof to);

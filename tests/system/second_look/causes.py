@@ -1,4 +1,4 @@
-"""The troubles that the oracle causes, and the findings that are true of each."""
+"""The failures that the oracle causes, and the findings that are true of each."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -174,7 +174,7 @@ case(
     http=TRUST,
 )
 
-# Two troubles at once
+# Two failures at once
 case("two-nodes", 3, WEB, {"some_addresses": [0, 1]}, refuse_first_and_break_second)
 case(
     "slow-and-502",

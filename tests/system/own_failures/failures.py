@@ -1,4 +1,4 @@
-"""Each function gives a cluster one trouble of its own, and then expects a page for an outage."""
+"""Each function gives a cluster one failure of its own, and then expects a page for an outage."""
 
 import contextlib
 import itertools
@@ -20,21 +20,21 @@ BLIND = "ProbityBlind"
 
 def prober_clocks_ahead(day):
     day.begin()
-    day.trouble(Host(clock_seconds=7200), *PROBERS)
+    day.set_host(Host(clock_seconds=7200), *PROBERS)
     day.restart(*PROBERS)
     return day.fail_until_paged(DOWN)
 
 
 def two_probers_sick(day):
     day.begin()
-    day.trouble(Host(unreachable_port=GATEWAY_PORT), *PROBERS[:2])
+    day.set_host(Host(unreachable_port=GATEWAY_PORT), *PROBERS[:2])
     wait_for("two sick probers", lambda: day.ask("status")["probers"]["sick"] == 2)
     return day.fail_until_paged(DOWN)
 
 
 def all_probers_sick(day):
     day.begin()
-    day.trouble(Host(unreachable_port=GATEWAY_PORT), *PROBERS)
+    day.set_host(Host(unreachable_port=GATEWAY_PORT), *PROBERS)
     return day.fail_until_paged(BLIND)
 
 
@@ -52,7 +52,7 @@ def thin_uplink(day):
         for number in range(20):
             day.add_probe(f"broken-{number}", broken.url, [])
         ports = [http_port(member) + 1 for member in MEMBERS]
-        day.trouble(Host(detour_from=ports[0], detour_to=ports[-1] + 1), *PROBERS)
+        day.set_host(Host(detour_from=ports[0], detour_to=ports[-1] + 1), *PROBERS)
         day.restart(*PROBERS)
         wait_for("the page about the lost probers", lambda: BLIND in day.paged())
         uplink.serve(day.host, ports)
@@ -61,14 +61,14 @@ def thin_uplink(day):
 
 def leader_cut_from_pager(day):
     day.begin()
-    day.trouble(Host(unreachable_port=ALERTMANAGER_PORT), day.leader())
+    day.set_host(Host(unreachable_port=ALERTMANAGER_PORT), day.leader())
     return day.fail_until_paged(DOWN)
 
 
 def leader_disk_hangs(day):
     day.begin()
     leader = day.leader()
-    day.trouble(Host(disk_hangs=True), leader)
+    day.set_host(Host(disk_hangs=True), leader)
     said = day.fail_until_paged(DOWN)
     wait_for("/healthz to fail", lambda: day.health(leader) == 503)
     return said
@@ -94,7 +94,7 @@ def logs_stall(day):
         with contextlib.suppress(BlockingIOError):
             while os.write(pipe, b"\n"):
                 pass
-    day.trouble(Host(unreachable_port=ALERTMANAGER_PORT), leader)
+    day.set_host(Host(unreachable_port=ALERTMANAGER_PORT), leader)
     said = day.fail_until_paged(DOWN)
     day.stop(signal.SIGTERM, leader)
     return said
@@ -103,11 +103,11 @@ def logs_stall(day):
 def leader_wakes_after_the_outage(day):
     day.begin()
     leader = day.processes[day.leader()]
-    day.trouble(Host(unreachable_port=ALERTMANAGER_PORT), *MEMBERS)
+    day.set_host(Host(unreachable_port=ALERTMANAGER_PORT), *MEMBERS)
     day.services.down.add("web")
     time.sleep(15)
     leader.send_signal(signal.SIGSTOP)
-    day.trouble(Host(), *MEMBERS)
+    day.set_host(Host(), *MEMBERS)
     said = page_and_resolve(day)
     leader.send_signal(signal.SIGCONT)
     time.sleep(20)
@@ -123,9 +123,9 @@ def page_and_resolve(day):
 
 
 def clocks_step(day, wrong_by_seconds):
-    day.trouble(Host(clock_seconds=wrong_by_seconds), *MEMBERS)
+    day.set_host(Host(clock_seconds=wrong_by_seconds), *MEMBERS)
     day.begin()
-    day.trouble(Host(), *MEMBERS)
+    day.set_host(Host(), *MEMBERS)
     return page_and_resolve(day)
 
 
@@ -139,7 +139,7 @@ def clocks_step_back(day):
 
 def clocks_wrong(day, seconds):
     day.begin()
-    day.trouble(Host(clock_seconds=seconds), *MEMBERS)
+    day.set_host(Host(clock_seconds=seconds), *MEMBERS)
     return page_and_resolve(day)
 
 
@@ -186,7 +186,7 @@ def outdated_member_revives_nothing(day):
 
 def skew_and_death(day):
     day.begin()
-    day.trouble(Host(clock_seconds=3), day.followers()[0])
+    day.set_host(Host(clock_seconds=3), day.followers()[0])
     day.stop(signal.SIGKILL, day.leader())
     return day.fail_until_paged(DOWN)
 
@@ -242,7 +242,7 @@ def quiet_hour(day):
     return f"no page in an hour; then {day.fail_until_paged(DOWN)}"
 
 
-TROUBLES = [
+FAILURES = [
     quorum_lost_during_outage,
     stop_during_outage,
     members_overrun_stop,
