@@ -20,3 +20,9 @@ def free_port() -> int:
 
 def free_address() -> str:
     return f"127.0.0.1:{free_port()}"
+
+
+def is_listening(port: int) -> bool:
+    with socket.socket() as client:
+        client.settimeout(1)
+        return client.connect_ex(("127.0.0.1", port)) == 0

@@ -104,7 +104,7 @@ class Trial:
         name = self.cluster.ask("status")["leader"]["name"] if victim == "leader" else victim
         self.cluster.stop(signal.SIGKILL, name)
         time.sleep(DEAD_SECONDS)
-        self.cluster.start(self.cluster.client, name)
+        self.cluster.start(self.cluster.program, name)
 
     def run(self, victim, phase):
         cluster = self.cluster

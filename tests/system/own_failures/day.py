@@ -58,17 +58,16 @@ class Day(Cluster):
             with path.open("r+b") as file:
                 file.write(struct.pack("5q", *astuple(host)))
 
+    def preload(self, name):
+        return {"LD_PRELOAD": str(self.library), "FAILURES": f"{name}.failures"}
+
     def start(self, program, *names):
-        plain = self.environment
         for name in names:
-            preload = {"LD_PRELOAD": str(self.library), "FAILURES": f"{name}.failures"}
-            self.environment = plain | preload
-            super().start(program, name)
-        self.environment = plain
+            super().start(program, name, env=self.preload(name))
 
     def restart(self, *names, how=signal.SIGTERM):
         self.stop(how, *names)
-        self.start(self.client, *names)
+        self.start(self.program, *names)
 
     def begin(self, pager_matches=('team="shop"', 'severity="page"')):
         self.start_alertmanager(pager_matches)
@@ -77,10 +76,7 @@ class Day(Cluster):
         init += [f"--prober={prober}" for prober in PROBERS]
         # The certificates must be valid for a member whose clock is behind.
         self.set_host(Host(clock_seconds=-3600), "ca")
-        past = {"LD_PRELOAD": str(self.library), "FAILURES": "ca.failures"}
-        subprocess.run(
-            [self.client, *init], cwd=self.directory, env=past, check=True, capture_output=True
-        )
+        self.must(*init, env=self.preload("ca"))
         (self.directory / "secrets").mkdir(mode=0o700)
         (self.directory / "secrets/key").write_text("a-key-for-the-shop")
         for member in MEMBERS:
@@ -90,7 +86,7 @@ class Day(Cluster):
             config = {"coordinators": self.servers().split(","), "secretsDir": "secrets"}
             config["selfCheck"] = {"route": False, "resolver": False, "reach": reach, "every": "2s"}
             self.write_config(prober, config)
-        self.start(self.client, *MEMBERS, *PROBERS)
+        self.start(self.program, *MEMBERS, *PROBERS)
         eventually("the cluster to form", lambda: self.must("cluster", "init"))
         wait_for("three probers", lambda: len(self.statuses("probers")) == len(PROBERS))
         urls = [f"http://{self.host}:{ALERTMANAGER_PORT}"]
@@ -107,10 +103,7 @@ class Day(Cluster):
         (self.directory / "am.json").write_text(json.dumps({"route": route, "receivers": receivers}))
         command = ["prometheus-alertmanager", "--config.file=am.json", "--storage.path=am"]
         command += [f"--web.listen-address={self.host}:{ALERTMANAGER_PORT}"]
-        with (self.directory / "am.log").open("w") as log:
-            self.processes["am"] = subprocess.Popen(
-                [*command, "--cluster.listen-address="], cwd=self.directory, stderr=log
-            )
+        self.launch("am", *command, "--cluster.listen-address=")
 
     def apply(self, kind, name, spec):
         metadata = {"name": name, "labels": {"team": "shop"}}

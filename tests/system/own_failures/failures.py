@@ -177,7 +177,7 @@ def outdated_member_revives_nothing(day):
     day.services.down.clear()
     wait_for("the resolve", lambda: DOWN in day.paged("resolved"))
     day.stop(signal.SIGKILL, *(member for member in MEMBERS if member != outdated))
-    day.start(day.client, outdated)
+    day.start(day.program, outdated)
     wait_for("the page about the quorum", lambda: "ProbityNoQuorum" in day.paged())
     time.sleep(15)
     require_equal("the pages for the outage", day.paged().count(DOWN), 1)
@@ -196,7 +196,7 @@ def quorum_lost(day):
     lost = [day.leader(), day.followers()[0]]
     day.stop(signal.SIGKILL, *lost)
     said = day.fail_until_paged("ProbityNoQuorum")
-    day.start(day.client, *lost)
+    day.start(day.program, *lost)
     wait_for("its resolve", lambda: "ProbityNoQuorum" in day.paged("resolved"))
     wait_for("the page of the outage", lambda: DOWN in day.paged())
     return said
@@ -229,11 +229,11 @@ def outage_during_announced_stop(day):
 
 def quiet_hour(day):
     """A rolling upgrade, and then a restart each minute, must page nobody."""
-    new = day.client
-    day.client = builds.old_program(builds.LAST_RELEASE)
+    new = day.program
+    day.program = builds.old_program(builds.LAST_RELEASE)
     day.begin(pager_matches=['severity="page"'])
     day.apply("Route", "all", {"receivers": ["am"]})
-    day.client = new
+    day.program = new
     servers = itertools.cycle([*MEMBERS, *PROBERS])
     for minute in range(60):
         time.sleep(60)

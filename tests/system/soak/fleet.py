@@ -37,7 +37,7 @@ class Fleet(Cluster):
         (secrets / "pager-key").write_text("0123456789abcdef" * 2)
         for member in MEMBERS:
             self.configure_member(member, joins=False)
-        self.start(self.client, *MEMBERS)
+        self.start(self.program, *MEMBERS)
         eventually("the cluster to form", lambda: self.must("cluster", "init"))
         for zone in ZONES:
             self.start_prober(zone, zone)
@@ -46,7 +46,7 @@ class Fleet(Cluster):
     def start_prober(self, name: str, zone: str) -> None:
         config: Json = {"coordinators": self.servers().split(","), "labels": {"zone": zone}}
         self.write_config(name, config | {"selfCheck": {"route": False, "resolver": False}})
-        self.start(self.client, name)
+        self.start(self.program, name)
 
     def leader_turns(self) -> Iterator[None]:
         """Each member leads for a while, and the last one then stays the leader.

@@ -102,7 +102,7 @@ def watcher_turns(fleet: Fleet) -> Iterator[None]:
     for member in cycle(MEMBERS):
         access = ["--server", fleet.address(member), "--tls-dir", "tls/me"]
         with subprocess.Popen(
-            [fleet.client, "get", "alerts", "--watch", *access],
+            [fleet.program, "get", "alerts", "--watch", *access],
             cwd=fleet.directory,
             env=fleet.environment,
             stdout=subprocess.DEVNULL,

@@ -6,16 +6,13 @@ its files are relative to its directory.
 
 import http.client
 import json
-import os
-import signal
 import ssl
-import subprocess
-from collections.abc import Iterable
 from functools import cached_property
 from pathlib import Path
 from typing import Any
 
-from scripting.waiting import PATIENCE_SECONDS, Failure, eventually, require, wait_for
+from scripting.launcher import Launcher
+from scripting.waiting import Failure, eventually, require, wait_for
 
 Json = dict[str, Any]
 
@@ -29,24 +26,17 @@ def http_port(member: str) -> int:
     return 17710 + 10 * MEMBERS.index(member)
 
 
-class Cluster:
-    """Starts and stops the servers, and runs commands with the program `client`."""
+class Cluster(Launcher):
+    """Commands use `program`. Each server can run another build."""
 
     def __init__(
-        self, directory: Path, host: str, client: Path, members: tuple[str, ...] = MEMBERS
+        self, directory: Path, host: str, program: Path, members: tuple[str, ...] = MEMBERS
     ) -> None:
+        super().__init__(directory, program)
         self.members = members
-        self.directory = directory
         self.host = host
-        self.client = client
-        self.processes: dict[str, subprocess.Popen[bytes]] = {}
-        self.environment = {
-            name: value
-            for name, value in os.environ.items()
-            if not name.upper().startswith(("PROBITY_", "OTEL_", "RUST_LOG"))
-            and not name.upper().endswith("_PROXY")
-        }
-        self.environment["XDG_CONFIG_HOME"] = str(directory / "config")
+        self.access = {"PROBITY_SERVER": self.servers(), "PROBITY_TLS_DIR": "tls/me"}
+        self.access["PROBITY_NAMESPACE"] = "default"
 
     def address(self, member: str) -> str:
         return f"{self.host}:{http_port(member) + 1}"
@@ -73,7 +63,7 @@ class Cluster:
             self.configure_member(member, joins=False)
         for prober in PROBERS:
             self.configure_prober(prober)
-        self.start(self.client, *self.members, *PROBERS)
+        self.start(self.program, *self.members, *PROBERS)
         eventually("the cluster to form", lambda: self.must("cluster", "init"))
         self.wait_until_healthy()
 
@@ -105,67 +95,10 @@ class Cluster:
         config["allowLoopback"] = True
         (self.directory / f"{name}.yaml").write_text(json.dumps(config, indent=2) + "\n")
 
-    def start(self, program: Path, *names: str, flags: tuple[str, ...] = ()) -> None:
+    def start(self, program: Path, *names: str, flags: tuple[str, ...] = (), env=None) -> None:
         for name in names:
             role = "coordinator" if name in MEMBERS else "prober"
-            with (self.directory / f"{name}.log").open("a") as log:
-                print(f"== {program}", file=log, flush=True)
-                self.processes[name] = subprocess.Popen(
-                    [program, role, "--config", f"{name}.yaml", *flags],
-                    cwd=self.directory,
-                    env=self.environment,
-                    stdin=subprocess.DEVNULL,
-                    stdout=log,
-                    stderr=log,
-                )
-
-    def stop(self, how: signal.Signals, *names: str) -> None:
-        """Sends the signal to all of these servers, and then waits until they have ended."""
-        self.require_alive(names)
-        for name in names:
-            self.processes[name].send_signal(how)
-        for name in names:
-            try:
-                code = self.processes[name].wait(PATIENCE_SECONDS)
-            except subprocess.TimeoutExpired:
-                raise Failure(f"{name} does not end after {how.name}") from None
-            del self.processes[name]
-            require(code == 0 or how == signal.SIGKILL, f"{name} ended with {code}")
-
-    def close(self) -> None:
-        for process in self.processes.values():
-            process.kill()
-            process.wait()
-        self.processes.clear()
-
-    def require_alive(self, names: Iterable[str]) -> None:
-        for name in names:
-            if (code := self.processes[name].poll()) is not None:
-                last = (self.directory / f"{name}.log").read_text().splitlines()[-1]
-                raise Failure(f"{name} has ended with {code}: {last}")
-
-    def run(self, *arguments: str, stdin: str = "") -> subprocess.CompletedProcess[str]:
-        access = {"PROBITY_SERVER": self.servers(), "PROBITY_TLS_DIR": "tls/me"}
-        access["PROBITY_NAMESPACE"] = "default"
-        try:
-            return subprocess.run(
-                [self.client, *arguments],
-                cwd=self.directory,
-                env=self.environment | access,
-                input=stdin,
-                capture_output=True,
-                text=True,
-                timeout=PATIENCE_SECONDS,
-                check=False,
-            )
-        except subprocess.TimeoutExpired:
-            raise Failure(f"`probity {' '.join(arguments)}` does not end") from None
-
-    def must(self, *arguments: str, stdin: str = "") -> str:
-        done = self.run(*arguments, stdin=stdin)
-        said = f"exits with {done.returncode}: {done.stdout}{done.stderr}"
-        require(done.returncode == 0, f"`probity {' '.join(arguments)}` {said}")
-        return done.stdout
+            self.launch(name, program, role, "--config", f"{name}.yaml", *flags, env=env)
 
     @cached_property
     def admin_tls(self) -> ssl.SSLContext:

@@ -236,7 +236,7 @@ def restore(stopped: tuple[str, ...], trial: Trial) -> None:
     time.sleep(OUTAGE_SECONDS)
 
     trial.step("restore the backup with the new build")
-    cluster.client = trial.new
+    cluster.program = trial.new
     cluster.must("cluster", "restore", "old.backup", "--config", "c1.yaml")
     cluster.start(trial.new, *stopped)
     for member in MEMBERS[1:]:

@@ -23,7 +23,7 @@ class Trial:
     """The command line stays the old one, as in a user's scripts, until `finish`."""
 
     def __init__(self, name: str, cluster: Cluster, new: Path) -> None:
-        self.name, self.old, self.new = name, cluster.client, new
+        self.name, self.old, self.new = name, cluster.program, new
         self.began = time.monotonic()
         self.services = Services(cluster.host, SERVICES_PORT)
         self.cluster = cluster
@@ -215,7 +215,7 @@ class Trial:
 
     def finish(self) -> None:
         """Checks a cluster in which every server runs the new build."""
-        self.cluster.client = self.new
+        self.cluster.program = self.new
         self.wait_for_new_version()
         self.step("each member leads once")
         for member in self.cluster.members:
