@@ -2,10 +2,9 @@
 
     probers 10.8.0.1 -- router 10.8.0.2 -- router 10.8.1.2 -- servers 10.9.0.0/16, fd09::/64
 
-The caller must be in network and mount namespaces of its own, and in an empty directory.
+The caller must be in network and mount namespaces of its own, and in the launcher's directory.
 """
 
-import contextlib
 import json
 import os
 import signal
@@ -14,9 +13,9 @@ import sys
 import urllib.request
 from pathlib import Path
 
+from scripting.launcher import PROBITY, Launcher
 from scripting.waiting import wait_for
 
-PROBITY = os.path.abspath(os.environ["PROBITY"])
 SECOND_ROUTER = "10.8.1.2"
 RESOLVER, OTHER_RESOLVER, SLOW_RESOLVER = "10.9.53.1", "10.9.53.2", "10.9.53.3"
 ZONE_SERVER, OTHER_ZONE_SERVER = "10.9.53.11", "10.9.53.12"
@@ -112,7 +111,7 @@ while True:
     threading.Thread(target=relay, args=own.recvfrom(4096), daemon=True).start()
 """
 
-stack = contextlib.ExitStack()
+launcher = Launcher()
 opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
@@ -120,22 +119,9 @@ def sh(command):
     subprocess.run(["sh", "-ec", command], check=True)
 
 
-def start(name, *command):
-    with Path(f"{name}.out").open("a") as log:
-        child = subprocess.Popen(command, stdout=log, stderr=log)
-    stack.callback(child.wait)
-    stack.callback(child.terminate)
-    return child
-
-
 def get(path, port=7600):
     with opener.open(f"http://127.0.0.1:{port}{path}", timeout=30) as response:
         return response.read().decode()
-
-
-def probity(*words):
-    command = [PROBITY, "--server", "127.0.0.1:7601", *words]
-    return subprocess.run(command, capture_output=True, text=True, check=False)
 
 
 def resource(kind, name, spec):
@@ -144,8 +130,7 @@ def resource(kind, name, spec):
 
 def apply(resources):
     Path("resources.yaml").write_text("\n---\n".join(map(json.dumps, resources)))
-    done = probity("apply", "-f", "resources.yaml")
-    assert done.returncode == 0, done
+    launcher.must("apply", "-f", "resources.yaml", timeout=None)
 
 
 class Network:
@@ -161,12 +146,12 @@ class Network:
         here = os.getcwd()
         nginx = NGINX.replace("RANDOM 1;", f"{random_percent}% 1;" if random_percent else "")
         Path("nginx.conf").write_text(nginx.replace("DIR", here))
-        start("nginx", *SERVERS, "nginx", "-p", here, "-c", "nginx.conf")
+        launcher.launch("nginx", *SERVERS, "nginx", "-p", here, "-c", "nginx.conf")
         Path("knot.conf").write_text(KNOT.replace("DIR", here))
         self.write_zones()
-        self.knot = start("knot", *SERVERS, "knotd", "-c", "knot.conf")
+        self.knot = launcher.launch("knot", *SERVERS, "knotd", "-c", "knot.conf")
         self.start_resolver()
-        start("relay", *SERVERS, sys.executable, "-c", RELAY)
+        launcher.launch("relay", *SERVERS, sys.executable, "-c", RELAY)
 
     def make_certificates(self):
         sh("""key="-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
@@ -182,7 +167,7 @@ class Network:
     def start_resolver(self):
         # dnsmasq keeps no NS records, so it gets those that a recursive resolver would have kept.
         name_server = "02:6e:73:05:6f:74:68:65:72:04:74:65:73:74:00"
-        start(
+        launcher.launch(
             "dnsmasq",
             *SERVERS,
             *["dnsmasq", "-k", "-R", "-h", "-z", "-c", "0", "-C", "/dev/null", "-x", "dnsmasq.pid"],
@@ -250,7 +235,8 @@ def start_cluster(zones):
     listen = "listen: {http: '127.0.0.1:7600', grpc: '127.0.0.1:7601'}\n"
     members = "initialMembers: {c: '127.0.0.1:7601'}\nautoMembers: true\n"
     Path("c.yaml").write_text(f"cluster: test\nname: c\ndataDir: c\n{listen}{members}{common}")
-    start("c", PROBITY, "coordinator", "--config", "c.yaml", "--insecure")
+    launcher.launch("c", PROBITY, "coordinator", "--config", "c.yaml", "--insecure")
+    launcher.access["PROBITY_SERVER"] = "127.0.0.1:7601"
     probers = []
     for port, zone in enumerate(zones, 7610):
         Path(f"{zone}.yaml").write_text(
@@ -260,6 +246,6 @@ def start_cluster(zones):
         )
         limited = ["setpriv", "--bounding-set=-net_raw", f"--regid={GROUP_B}", "--clear-groups"]
         command = [PROBITY, "prober", "--config", f"{zone}.yaml", "--insecure"]
-        probers.append(start(zone, *(limited if zone == "b" else []), *command))
+        probers.append(launcher.launch(zone, *(limited if zone == "b" else []), *command))
     wait_for("probers", lambda: len(json.loads(get("/api/v1/probers"))["items"]) == len(zones))
     return probers
