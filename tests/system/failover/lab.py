@@ -10,17 +10,16 @@ import select
 import shutil
 import socket
 import subprocess
-import tempfile
 import threading
 import time
 from pathlib import Path
 
+from scripting.launcher import PROBITY, ROOT, Launcher
 from scripting.mocks import Receiver, Server
 from scripting.namespaces import enter_namespaces
 from scripting.waiting import wait_for
 
-PROBITY = os.path.abspath(os.environ["PROBITY"])
-SCENARIOS = Path(__file__).resolve().parents[3] / "scenarios"
+SCENARIOS = ROOT / "scenarios"
 HOSTS = {f"db{n}": f"10.0.1.{n}" for n in (1, 2, 3)}
 OPS = "10.0.2.1"
 NETWORK = f"""ip link set lo up; mount -t tmpfs -o mode=755 none /run
@@ -33,37 +32,26 @@ for n in 1 2 3; do
   ip -n db$n link set lo up; ip -n db$n link set eth0 up
   ip -n db$n address add 10.0.1.$n/16 dev eth0; echo 10.0.1.$n db$n >> hosts
 done"""
-stack = contextlib.ExitStack()
+launcher = Launcher()
 
 
 @contextlib.contextmanager
 def own_network():
     enter_namespaces()
-    for name in [name for name in os.environ if name.upper().endswith("_PROXY")]:
-        del os.environ[name]
-    with tempfile.TemporaryDirectory() as directory, stack:
-        os.chdir(directory)
+    with launcher:
+        os.chdir(launcher.directory)
         subprocess.run(["sh", "-ec", NETWORK], check=True)
-        try:
-            yield
-        except AssertionError:
-            subprocess.run("tail -n 8 ./*.log", shell=True, check=False)
-            raise
+        yield
 
 
-def start(host, *command):
+def start(host, role, *command):
     inside = ["ip", "netns", "exec", host] if host in HOSTS else []
-    with open(f"{host}.log", "a") as log:
-        child = subprocess.Popen([*inside, *command], stdout=log, stderr=log)
-    stack.callback(child.wait)
-    stack.callback(child.terminate)
-    return child
+    return launcher.launch(f"{host}-{role}", *inside, *command)
 
 
 def probity(words, person="me"):
-    env = os.environ | {"PROBITY_SERVER": f"{OPS}:7601", "PROBITY_TLS_DIR": f"tls/{person}"}
-    command = [PROBITY, *words.split()]
-    return subprocess.run(command, env=env, capture_output=True, text=True, check=False)
+    env = {"PROBITY_SERVER": f"{OPS}:7601", "PROBITY_TLS_DIR": f"tls/{person}"}
+    return launcher.run(*words.split(), env=env, timeout=None)
 
 
 def must(words):
@@ -87,7 +75,7 @@ def start_server(role, name, config):
     config |= {"name": name, "dataDir": f"data/{name}", "tls": {"dir": f"tls/{name}"}}
     config["allowLoopback"] = True
     Path(f"{name}.yaml").write_text(json.dumps(config))
-    return start(name, PROBITY, role, "--config", f"{name}.yaml")
+    return start(name, role, PROBITY, role, "--config", f"{name}.yaml")
 
 
 def start_prober(name, role, faults):
@@ -110,7 +98,7 @@ def start_probity(database):
     for host in HOSTS:
         allow, path = {"allow": ["network.partition"]}, Path(f"{host}.socket").resolve()
         Path(f"{host}-injector.yaml").write_text(json.dumps(allow | {"socket": str(path)}))
-        start(host, PROBITY, "injector", "--config", f"{host}-injector.yaml")
+        start(host, "injector", PROBITY, "injector", "--config", f"{host}-injector.yaml")
         wait_for("injector", path.exists)
         start_prober(host, "db", allow | {"injector": str(path)})
     pager = Receiver(OPS)
