@@ -25,10 +25,10 @@ sys.path.append(str(Path(__file__).resolve().parents[1]))
 import grpc
 from opentelemetry.proto.collector.metrics.v1 import metrics_service_pb2 as metrics_pb
 from opentelemetry.proto.collector.trace.v1 import trace_service_pb2 as trace_pb
+from scripting.launcher import Launcher
 from scripting.ports import free_port
 from scripting.waiting import PATIENCE_SECONDS, becomes_true
 
-PROBITY = os.environ.get("PROBITY", Path(__file__).parents[2] / "target/debug/probity")
 FILES = Path()
 # The root span of each run.
 RUN = "GET default/shop"
@@ -176,20 +176,18 @@ class Exports(unittest.TestCase):
         """Starts a system with one probe, which fails by default. `variables` lack their prefix."""
         spec = spec or {"target": f"http://127.0.0.1:{free_port()}/"}
         probe = {"apiVersion": "probity/v1", "kind": "Probe", "metadata": {"name": "shop"}}
-        folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.launcher = self.enterContext(Launcher())
+        folder = self.launcher.directory
         (folder / "probe.json").write_text(json.dumps(probe | {"spec": {"interval": "1s"} | spec}))
         variables = {f"OTEL_EXPORTER_OTLP_{k}": str(v) for k, v in variables.items()}
         environment = variables | (environment or {})
-        environment |= {"HOME": str(folder), "OTEL_BSP_SCHEDULE_DELAY": "100"}
+        environment["OTEL_BSP_SCHEDULE_DELAY"] = "100"
         environment["OTEL_METRIC_EXPORT_INTERVAL"] = "6000" if "targets" in spec else "200"
-        self.http_port, self.grpc_port = free_port(), free_port()
-        ports = ["--http-port", str(self.http_port), "--grpc-port", str(self.grpc_port)]
-        self.log = folder / "log"
-        with self.log.open("w") as log:
-            command = [PROBITY, "up", "-f", "probe.json", *ports]
-            up = subprocess.Popen(command, cwd=folder, env=environment, stdout=log, stderr=log)
-        self.process = self.enterContext(up)
-        self.addCleanup(up.terminate)
+        self.launcher.environment = {"HOME": str(folder)}
+        self.process = self.launcher.launch_up("-f", "probe.json", env=environment)
+
+    def log(self):
+        return self.launcher.log("up")
 
     def expect(self, condition):
         """Waits while Probity runs, and fails with the end of its log."""
@@ -197,16 +195,13 @@ class Exports(unittest.TestCase):
         def holds():
             if condition():
                 return True
-            self.assertIsNone(self.process.poll(), self.log.read_text()[-3000:])
+            self.assertIsNone(self.process.poll(), self.log()[-3000:])
             return False
 
-        self.assertTrue(becomes_true(holds), self.log.read_text()[-3000:])
+        self.assertTrue(becomes_true(holds), self.log()[-3000:])
 
     def status(self):
-        command = [PROBITY, "status", "--server", f"127.0.0.1:{self.grpc_port}"]
-        environment = {"HOME": str(self.log.parent)}
-        said = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
-        return said.stdout
+        return self.launcher.run("status").stdout
 
     def up_with_broken_site(self, variables):
         """Returns the list of the failed runs' trace ids, which grows."""
@@ -229,7 +224,7 @@ class Exports(unittest.TestCase):
         self.expect(lambda: all(map(one.has_failed_run, by_grpc)))
         self.expect(lambda: all(map(other.has_failed_run, by_http)))
         self.expect(lambda: "traces " not in self.status())
-        self.assertNotIn("will be lost", self.log.read_text())
+        self.assertNotIn("will be lost", self.log())
 
     def test_spans_wait_after_an_answer_that_allows_a_retry(self):
         one, other = GrpcReceiver(self, is_secure=False), HttpReceiver(self, scheme="http")
@@ -264,7 +259,7 @@ class Exports(unittest.TestCase):
         self.process.terminate()
 
         self.assertEqual(self.process.wait(PATIENCE_SECONDS), 0)
-        self.assertIn("dropped unsent spans at shutdown", self.log.read_text())
+        self.assertIn("dropped unsent spans at shutdown", self.log())
 
     def test_path_of_traces_chooses_http_for_both_signals(self):
         receiver = HttpReceiver(self, scheme="http")
@@ -277,7 +272,7 @@ class Exports(unittest.TestCase):
     def test_grpc_to_a_port_for_http_gets_a_hint(self):
         self.up({"TRACES_ENDPOINT": HttpReceiver(self, scheme="http").url})
 
-        self.expect(lambda: "OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf" in self.log.read_text())
+        self.expect(lambda: "OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf" in self.log())
 
     def test_resource_attributes_of_the_user_win(self):
         given = "service.name=mine,service.instance.id=i%2C1,team=a%20b"
@@ -357,7 +352,7 @@ class Exports(unittest.TestCase):
         variables = {"TRACES_ENDPOINT": f"{secure.url}/v1/traces", "HEADERS": "tenant=secret"}
         self.up(variables | {"CERTIFICATE": FILES / "ca.crt"})
 
-        self.expect(lambda: plain.requests or "could not export spans" in self.log.read_text())
+        self.expect(lambda: plain.requests or "could not export spans" in self.log())
         self.assertTrue(secure.requests)
         self.assertEqual(plain.requests, set())
 
@@ -366,7 +361,7 @@ class Exports(unittest.TestCase):
         self.up({"METRICS_ENDPOINT": f"http://127.0.0.1:{receiver.port}", "COMPRESSION": "gzip"})
 
         # The receiver's refusal is the only sign of gzip that grpcio shows.
-        self.expect(lambda: "Unimplemented" in self.log.read_text())
+        self.expect(lambda: "Unimplemented" in self.log())
         self.assertEqual(receiver.requests, set())
 
     def test_plain_grpc_reads_no_certificates(self):
@@ -393,7 +388,7 @@ class Exports(unittest.TestCase):
 
         self.expect(lambda: RUN in receiver.spans and receiver.series("probity.runs"))
         for warning in ["expected a certificate and its unencrypted key", "missing.key"]:
-            self.assertIn(warning, self.log.read_text())
+            self.assertIn(warning, self.log())
 
     def test_gauges_arrive_and_values_without_effect_give_warnings(self):
         receiver = HttpReceiver(self, ssl.CERT_NONE)
@@ -411,7 +406,7 @@ class Exports(unittest.TestCase):
         phases = {s["probity.phase"] for s, _ in receiver.series("probity.run.phase.duration")}
         self.assertLessEqual({"connect", "tls", "first_byte"}, phases)
         for warning in ["http/json is read as", "lz4 is ignored", "no client certificate is sent"]:
-            self.assertIn(warning, self.log.read_text())
+            self.assertIn(warning, self.log())
 
 
 if __name__ == "__main__":
