@@ -7,11 +7,8 @@ only if the import has announced it. PROBITY and PROMETHEUS name ready programs.
 
 import json
 import os
-import subprocess
 import sys
-import tempfile
 import time
-from contextlib import ExitStack
 from pathlib import Path
 
 sys.dont_write_bytecode = True
@@ -20,7 +17,8 @@ sys.path.append(str(Path(__file__).resolve().parents[1]))
 from doors import Doors
 from ordinary_traffic import BURN_AT, END, SCRAPE, TRAFFIC
 from prometheus import Prometheus, fetch
-from scripting.ports import free_port
+from scripting.launcher import Launcher
+from scripting.waiting import require
 from slo_files import files_of
 from trial import document
 from upgrade.harness import builds
@@ -39,27 +37,20 @@ def announced_difference(traffic, file):
     return None
 
 
-class Comparison:
-    def __init__(self, stack):
-        self.directory = Path(stack.enter_context(tempfile.TemporaryDirectory()))
-        self.program = builds.ready_program("PROBITY") or builds.new_program()
-        self.place = {"cwd": self.directory, "env": {"HOME": str(self.directory)}}
+class Comparison(Launcher):
+    def start_both(self):
         rules = [
             {"alert": f"Page{number}", "expr": rule, "for": wait, "labels": {"slo": file.name}}
             for _, file in FILES
             for number, (rule, wait) in enumerate(file.rules)
         ]
-        self.prometheus = Prometheus(os.environ.get("PROMETHEUS", "prometheus"), self.directory, rules)
-        stack.callback(stack.enter_context(self.prometheus.process).kill)
+        self.prometheus = Prometheus(os.environ.get("PROMETHEUS", "prometheus"), self, rules)
         self.doors = Doors(self.prometheus.url)
         self.notes = {}
         self.write_resources()
         self.start = int(time.time()) // SCRAPE * SCRAPE + SCRAPE - 3
         self.prometheus.backfill(s for traffic in TRAFFIC for s in traffic.samples(self.start))
-        self.port = free_port()
-        up = [self.program, "up", "--file=slos", f"--http-port={self.port}", f"--grpc-port={free_port()}"]
-        process = subprocess.Popen(up, stdout=subprocess.DEVNULL, **self.place)
-        stack.callback(stack.enter_context(process).kill)
+        self.launch_up("--file=slos")
         # For each page of both, Probity's seconds after the tool.
         self.delays = []
 
@@ -71,8 +62,8 @@ class Comparison:
         pager = {"alertmanager": {"urls": [f"{self.doors.url}/pager"]}}
         for _, file in FILES:
             (self.directory / "theirs.yaml").write_text(json.dumps(file.document))
-            command = [self.program, "import", file.tool, "theirs.yaml"]
-            said = subprocess.run(command, check=True, capture_output=True, text=True, **self.place)
+            said = self.run("import", file.tool, "theirs.yaml")
+            require(said.returncode == 0, said.stderr)
             (folder / f"{file.name}.yaml").write_text(said.stdout)
             self.notes[file.name] = said.stderr
             # A page about blind SLOs names only its receiver, so each SLO has its own.
@@ -87,7 +78,7 @@ class Comparison:
 
     def wrong_counts(self):
         for traffic, file in FILES:
-            url = f"http://127.0.0.1:{self.port}/api/v1/slos/default/{file.name}"
+            url = f"{self.url}/api/v1/slos/default/{file.name}"
             status = json.loads(fetch(url))["status"]
             if abs(status["amounts"]["bad"] - traffic.failed) > traffic.failed / 100:
                 yield f"{file.name}: {status['amounts']}, but {traffic.failed} requests failed"
@@ -126,8 +117,8 @@ class Comparison:
 
 
 def main():
-    with ExitStack() as stack:
-        both = Comparison(stack)
+    with Comparison(program=builds.ready_program("PROBITY") or builds.new_program()) as both:
+        both.start_both()
         both.run_until(BURN_AT)
         failures = list(both.wrong_counts())
         both.run_until(END)

@@ -3,7 +3,6 @@
 import bisect
 import json
 import struct
-import subprocess
 import time
 import urllib.parse
 import urllib.request
@@ -50,14 +49,14 @@ def write_request(samples):
 
 
 class Prometheus:
-    def __init__(self, program, directory, rules):
+    def __init__(self, program, launcher, rules):
+        directory = self.directory = launcher.directory
         address = free_address()
         self.url = f"http://{address}"
         self.unwritten = []
         group = {"name": "burn", "interval": "15s", "rules": rules}
         (directory / "rules.yml").write_text(json.dumps({"groups": [group]}))
         (directory / "prometheus.yml").write_text("global: {}")
-        self.directory = directory
         flags = [
             "--config.file=prometheus.yml",
             "--storage.tsdb.path=tsdb",
@@ -65,8 +64,7 @@ class Prometheus:
             "--web.enable-remote-write-receiver",
             "--web.enable-lifecycle",
         ]
-        with (directory / "prometheus.log").open("w") as log:
-            self.process = subprocess.Popen([program, *flags], cwd=directory, stderr=log)
+        launcher.launch("prometheus", program, *flags)
 
     def backfill(self, samples):
         """Writes the past. The rules start afterwards, because their samples would end it."""

@@ -8,9 +8,7 @@ errors. PROBITY and PROMETHEUS name ready programs, and the argument is the numb
 import json
 import os
 import random
-import subprocess
 import sys
-import tempfile
 import threading
 import time
 import urllib.parse
@@ -23,7 +21,7 @@ sys.path.append(str(Path(__file__).resolve().parents[1]))
 
 from doors import Doors
 from prometheus import Prometheus, fetch
-from scripting.ports import free_port
+from scripting.launcher import Launcher
 from scripting.waiting import eventually, require, wait_for
 from trial import document
 from upgrade.harness import builds
@@ -106,10 +104,9 @@ def slo(name, queries):
 
 class Comparison:
     def __init__(self, stack):
-        self.directory = Path(stack.enter_context(tempfile.TemporaryDirectory()))
-        self.program = builds.ready_program("PROBITY") or builds.new_program()
-        self.prometheus = Prometheus(os.environ.get("PROMETHEUS", "prometheus"), self.directory, [])
-        stack.callback(stack.enter_context(self.prometheus.process).kill)
+        program = builds.ready_program("PROBITY") or builds.new_program()
+        self.launcher = stack.enter_context(Launcher(program=program))
+        self.prometheus = Prometheus(os.environ.get("PROMETHEUS", "prometheus"), self.launcher, [])
         self.prometheus.backfill(samples())
         self.ended = threading.Event()
         writer = threading.Thread(target=self.write_samples)
@@ -117,13 +114,8 @@ class Comparison:
         stack.callback(writer.join)
         stack.callback(self.ended.set)
         self.doors = Doors(self.prometheus.url)
-        self.port = free_port()
-        self.grpc_port = free_port()
-        self.place = {"cwd": self.directory, "env": {"HOME": str(self.directory)}}
-        up = [self.program, "up", f"--http-port={self.port}", f"--grpc-port={self.grpc_port}"]
-        process = subprocess.Popen(up, stdout=subprocess.DEVNULL, **self.place)
-        stack.callback(stack.enter_context(process).kill)
-        wait_for("Probity", lambda: self.run("get", "probes").returncode == 0)
+        self.launcher.launch_up()
+        wait_for("Probity", lambda: self.launcher.run("get", "probes").returncode == 0)
         rule = {"name": "fast", "severity": "page", "burnRate": 14.4, "long": "1h", "short": "5m"}
         source = {"type": "Prometheus", "connectionDetails": {"url": self.prometheus.url}}
         self.apply(
@@ -138,15 +130,15 @@ class Comparison:
             self.prometheus.write_due()
 
     def run(self, *words):
-        command = [self.program, *words, f"--server=127.0.0.1:{self.grpc_port}"]
-        output = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True}
-        return subprocess.run(command, check=False, **output, **self.place)
+        """Returns the exit code, and both outputs as one text."""
+        done = self.launcher.run(*words)
+        return done.returncode, done.stdout + done.stderr
 
     def apply(self, *resources):
-        (self.directory / "change.json").write_text(json.dumps(resources))
-        said = self.run("apply", "--file=change.json")
-        require(said.returncode == 0, said.stdout)
-        return said.stdout
+        (self.launcher.directory / "change.json").write_text(json.dumps(resources))
+        code, said = self.run("apply", "--file=change.json")
+        require(code == 0, said)
+        return said
 
     def check_share(self, name, queries):
         quotient = "({}) / ({})".format(*queries.values()).replace("{{.window}}", "150s")
@@ -156,7 +148,7 @@ class Comparison:
         values = [float(value) for _, value in answer["data"]["result"][0]["values"]]
         mean = sum(values) / len(values)
         expected = mean if "bad" in queries else 1 - mean
-        url = f"http://127.0.0.1:{self.port}/api/v1/slos/default/{name}"
+        url = f"{self.launcher.url}/api/v1/slos/default/{name}"
         status = json.loads(fetch(url))["status"]
         require("stale" not in status, f"{queries}: {status}")
         share = status["amounts"]["bad"] / (status["amounts"]["good"] + status["amounts"]["bad"])
@@ -166,9 +158,9 @@ class Comparison:
         rules = {labels["rule"] for _, labels in self.doors.alerts if labels.get("slo") == name}
         # The page of an SLO holds back its tickets.
         require("fast" in rules if pages else rules == {"no-data"}, f"{name} has sent {rules}")
-        gate = self.run("slo", "budget", name, "--min-left=1%")
-        require(gate.returncode == 1 and words in gate.stdout, gate.stdout)
-        status = self.run("status").stdout
+        code, said = self.run("slo", "budget", name, "--min-left=1%")
+        require(code == 1 and words in said, said)
+        _, status = self.run("status")
         require(words in status, status)
 
 

@@ -1,13 +1,12 @@
 """Runs Probity and Prometheus on the same services, and judges Probity's alerts and counts."""
 
 import json
-import subprocess
 import threading
 import time
 
 from doors import SECRET, Doors
 from prometheus import Prometheus, fetch
-from scripting.ports import free_port
+from scripting.launcher import Launcher
 from scripting.waiting import Failure, eventually, require, wait_for
 
 # Probity must page if the plain rule fires for this long.
@@ -55,19 +54,17 @@ def resources_of(service, doors):
     ]
 
 
-class Trial:
-    def __init__(self, services, directory, is_live):
+class Trial(Launcher):
+    def __init__(self, services, directory, program, is_live):
+        super().__init__(directory, program)
         self.services = services
-        self.directory = directory
         self.is_live = is_live
         self.ended = threading.Event()
-        self.processes = []
-        self.port = free_port()
         # For each page that was due in a live run, its seconds after the plain rule.
         self.delays = []
         self.due_pages = 0
 
-    def start(self, probity, prometheus):
+    def start(self, prometheus):
         rules = [
             {
                 "alert": "Burn",
@@ -78,8 +75,7 @@ class Trial:
             for s in self.services
             if self.is_live
         ]
-        self.prometheus = Prometheus(prometheus, self.directory, rules)
-        self.processes.append(self.prometheus.process)
+        self.prometheus = Prometheus(prometheus, self, rules)
         self.prometheus.backfill(sample for s in self.services for sample in s.samples)
         threading.Thread(target=self.write_samples, daemon=True).start()
         self.doors = Doors(self.prometheus.url)
@@ -92,19 +88,8 @@ class Trial:
         secrets = self.directory / "data/secrets"
         secrets.mkdir(parents=True)
         (secrets / "key").write_text(SECRET)
-        ports = [f"--http-port={self.port}", f"--grpc-port={free_port()}"]
-        command = [probity, "up", "--data-dir=data", "--file=slos.json", *ports]
         self.began = int(time.time())
-        with (self.directory / "probity.log").open("w") as log:
-            self.processes.append(
-                subprocess.Popen(
-                    command,
-                    cwd=self.directory,
-                    env={"HOME": str(self.directory)},
-                    stdout=log,
-                    stderr=log,
-                )
-            )
+        self.launch_up("--data-dir=data", "--file=slos.json")
         wait_for("Probity", lambda: self.status(self.services[0]))
 
     def write_samples(self):
@@ -113,14 +98,10 @@ class Trial:
 
     def close(self):
         self.ended.set()
-        for process in reversed(self.processes):
-            process.kill()
-            process.wait()
+        super().close()
 
     def status(self, service):
-        return json.loads(
-            fetch(f"http://127.0.0.1:{self.port}/api/v1/slos/default/{service.name}")
-        )["status"]
+        return json.loads(fetch(f"{self.url}/api/v1/slos/default/{service.name}"))["status"]
 
     def failures(self):
         """Yields a line for each breach of the rules."""
