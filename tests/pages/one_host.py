@@ -3,14 +3,17 @@ import http.server
 import json
 import pathlib
 import ssl
-import subprocess
+import sys
 import threading
 import urllib.error
 import urllib.request
 
+sys.dont_write_bytecode = True
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
+
 from browser import free_port, wait_for
-from checks import PROBITY
 from provider import openssl
+from scripting.launcher import Launcher
 
 SECRET = "key-of-the-shop"
 
@@ -54,12 +57,12 @@ class Page(http.server.BaseHTTPRequestHandler):
         pass
 
 
-class OneHost:
+class OneHost(Launcher):
     """Use it in a `with` statement. `token` belongs to the operator anna."""
 
     def __init__(self, directory, provider, resources, **settings):
-        self.settings = settings
-        self.directory, self.issuer = pathlib.Path(directory), provider.issuer
+        super().__init__(pathlib.Path(directory))
+        self.settings, self.issuer = settings, provider.issuer
         self.token = provider.token(sub="anna", groups=["sre"])
         (self.directory / "resources.yaml").write_text(resources)
         (self.directory / "secrets").mkdir()
@@ -70,43 +73,37 @@ class OneHost:
     def __enter__(self):
         # Another program can take a free port first.
         for _ in range(3):
-            self.start()
+            self.process = self.start()
             try:
                 wait_for("the resources", lambda: self.process.poll() or self.is_ready())
             except SystemExit:
-                self.__exit__()
+                self.close()
                 break
             if self.process.poll() is None:
                 return self
-        raise SystemExit((self.directory / "log").read_text())
+        raise SystemExit(self.log("up"))
 
     def is_ready(self):
-        return self.json("get", "probes").get("items") or "Ready in" in (self.directory / "log").read_text()
+        return self.json("get", "probes").get("items") or "Ready in" in self.log("up")
 
     def __exit__(self, *_):
-        self.process.kill()
-        self.process.wait()
+        self.close()
 
     def start(self):
-        web, self.grpc, public = (f"127.0.0.1:{free_port()}" for _ in range(3))
+        web, grpc, public = (f"127.0.0.1:{free_port()}" for _ in range(3))
         self.url, self.public = f"http://{web}", f"http://{public}"
         (self.directory / "up.yaml").write_text(json.dumps({
-            "listen": {"http": web, "grpc": self.grpc}, "secretsDir": f"{self.directory}/secrets",
+            "listen": {"http": web, "grpc": grpc}, "secretsDir": f"{self.directory}/secrets",
             "statusPage": {"listen": public, "resource": "default/public"},
             "openid": {"issuer": self.issuer, "audience": "probity", "login": {"changeResources": True},
                        "roles": {"sre": ["operator"], "wall": ["viewer"], "other": ["operator:other"]}},
             **self.settings,
         }))
-        with open(self.directory / "log", "ab") as log:
-            command = [PROBITY, "up", "--config", "up.yaml", "-f", "resources.yaml"]
-            self.process = subprocess.Popen(command, cwd=self.directory, stdout=log, stderr=log)
-
-    def command(self, *arguments, check=True):
-        options = ["--server", self.grpc, "--tls-dir", f"{self.directory}/probity-data/tls/admin"]
-        return subprocess.run([PROBITY, *options, *arguments], check=check, capture_output=True, text=True)
+        self.access = {"PROBITY_SERVER": grpc, "PROBITY_TLS_DIR": "probity-data/tls/admin"}
+        return self.launch("up", self.program, "up", "--config", "up.yaml", "-f", "resources.yaml")
 
     def json(self, *arguments):
-        return json.loads(self.command(*arguments, "-o", "json", check=False).stdout or "{}")
+        return json.loads(self.run(*arguments, "-o", "json").stdout or "{}")
 
     def fetch(self, path, body=None, headers=None):
         """Returns the status and the text of an answer. A body is about the namespace `default`."""
@@ -124,17 +121,11 @@ class Up(OneHost):
     """`probity up` without a login, in an empty directory."""
 
     def __init__(self, directory, *arguments):
-        self.directory, self.arguments, self.token = pathlib.Path(directory), arguments, ""
+        Launcher.__init__(self, pathlib.Path(directory))
+        self.arguments, self.token = arguments, ""
 
     def start(self):
-        web, grpc = free_port(), free_port()
-        self.url, self.grpc = f"http://127.0.0.1:{web}", f"127.0.0.1:{grpc}"
-        with open(self.directory / "log", "ab") as log:
-            command = [PROBITY, "up", f"--http-port={web}", f"--grpc-port={grpc}", *self.arguments]
-            self.process = subprocess.Popen(command, cwd=self.directory, stdout=log, stderr=log)
-
-    def command(self, *arguments, check=True):
-        return subprocess.run([PROBITY, "--server", self.grpc, *arguments], check=check, capture_output=True, text=True)
+        return self.launch_up(*self.arguments)
 
     def file_of(self, site):
         return next(path for path in (self.directory / "monitoring").iterdir() if site in path.read_text())
