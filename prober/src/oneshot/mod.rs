@@ -64,20 +64,16 @@ fn check_flags(
     kind: &Kind,
     options: &ProbeOptions,
 ) -> Result<(), String> {
-    let used_flags = |fields: &[(&'static str, bool)]| -> Vec<&'static str> {
-        fields.iter().filter(|(_, used)| *used).map(|(flag, _)| *flag).collect()
-    };
-    let used = used_flags(&http_flags(options));
+    let used = &options.http_flags;
     if !used.is_empty() && !matches!(kind, Kind::Http(_)) {
         return Err(format!(
             "{} cannot be used with {target:?}: only HTTP targets support this",
             used.join(", ")
         ));
     }
-    let used = used_flags(&[
-        ("--send", !options.exchange.0.is_empty()),
-        ("--expect", !options.exchange.1.is_empty()),
-    ]);
+    let (send, expect) = &options.exchange;
+    let given = [("--send", send), ("--expect", expect)].into_iter();
+    let used: Vec<_> = given.filter(|(_, text)| !text.is_empty()).map(|(flag, _)| flag).collect();
     if !used.is_empty() && !kind.probe_kind().facts().has_send_and_expect {
         let hint = if matches!(kind, Kind::Http(_)) {
             "use --data, --expect-body or --expect-match for HTTP"
@@ -86,7 +82,7 @@ fn check_flags(
         };
         return Err(format!("{} cannot be used with {target:?}: {hint}", used.join(", ")));
     }
-    let used = used_flags(&tls_flags(&options.tls));
+    let used = &options.tls_flags;
     if !used.is_empty() && !kind.description().tls_use().takes_flags {
         let hint = if scheme == "tcp" { "; add --tls or --starttls" } else { "" };
         return Err(format!(
@@ -95,35 +91,6 @@ fn check_flags(
         ));
     }
     Ok(())
-}
-
-/// The flags that only HTTP targets support, and whether they are used. The flag for request
-/// headers is not listed, because gRPC and WebSocket targets support it too.
-fn http_flags(options: &ProbeOptions) -> [(&'static str, bool); 6] {
-    let http = &options.http;
-    [
-        ("--expect-status", !options.status.is_empty()),
-        ("--expect-body, --expect-match or --expect-json", !options.body.is_empty()),
-        ("--expect-header", !options.headers.is_empty()),
-        (
-            "--data, --json or --form",
-            !http.body.is_empty() || !http.json_body.is_empty() || !http.form.is_empty(),
-        ),
-        ("--user", http.auth.is_some()),
-        ("--proxy", http.proxy.is_some()),
-    ]
-}
-
-/// Lists command-line flags that are rejected if the target does not use TLS. Each pair holds a
-/// flag's name, and whether the user gave that flag.
-fn tls_flags(tls: &TlsOptions) -> [(&'static str, bool); 5] {
-    [
-        ("--cert", !tls.client_certificate_secret_ref.is_empty()),
-        ("--key", !tls.client_key_secret_ref.is_empty()),
-        ("--min-days", tls.min_days > 0),
-        ("--pin", !tls.pins.is_empty()),
-        ("--cert-status", tls.require_staple),
-    ]
 }
 
 fn http(url: &str, options: &ProbeOptions) -> Result<Kind, String> {
@@ -254,77 +221,6 @@ mod tests {
             ["", "ftp://x", "tcp://host", "dns://server", "https://", "a b", "http://h:99999"]
         {
             assert!(parse_target(wrong, &ProbeOptions::default()).is_err(), "{wrong}");
-        }
-    }
-
-    #[test]
-    fn tls_flags_are_rejected_for_targets_without_tls() {
-        let options = ProbeOptions {
-            timeout_us: 1_000_000,
-            tls: TlsOptions { min_days: 14, pins: vec!["p".to_owned()], ..TlsOptions::default() },
-            ..ProbeOptions::default()
-        };
-        for target in [
-            "ping://h",
-            "udp://h:1",
-            "http://h/",
-            "ws://h/",
-            "grpc://h:1",
-            "h:1",
-            "dns://1.1.1.1/a",
-        ] {
-            let refused = parse_target(target, &options).expect_err(target);
-            assert!(
-                refused.contains("does not use TLS") && refused.contains("--min-days, --pin"),
-                "{refused}"
-            );
-        }
-        for target in
-            ["https://h/", "tls://h:1", "wss://h/", "grpcs://h:1", "dns://1.1.1.1/a?transport=tls"]
-        {
-            assert!(parse_target(target, &options).is_ok(), "{target}");
-        }
-    }
-
-    #[test]
-    fn flags_of_another_kind_are_rejected() {
-        let status = ProbeOptions {
-            status: vec![StatusRange { from: 200, to: 200 }],
-            ..ProbeOptions::default()
-        };
-        let dialogue = ProbeOptions {
-            exchange: ("hi".to_owned(), "ho".to_owned()),
-            ..ProbeOptions::default()
-        };
-        let posted = ProbeOptions {
-            http: HttpCheck { body: "x".to_owned(), ..HttpCheck::default() },
-            ..ProbeOptions::default()
-        };
-        for (options, flag, good, bad) in [
-            (
-                status,
-                "--expect-status",
-                &["https://h/"][..],
-                &["h:1", "tls://h", "dns://s/n", "ping://h", "ws://h/", "grpc://h:1"][..],
-            ),
-            (
-                dialogue,
-                "--send, --expect cannot be used",
-                &["h:1", "udp://h:1", "ws://h/"],
-                &["https://h/", "tls://h", "ping://h", "trace://h", "grpc://h:1"],
-            ),
-            (posted, "--data", &["http://h/"], &["h:1", "ws://h/"]),
-        ] {
-            let options = ProbeOptions { timeout_us: 1_000_000, ..options };
-            for target in good {
-                assert!(parse_target(target, &options).is_ok(), "{target} {flag}");
-            }
-            for target in bad {
-                assert!(
-                    parse_target(target, &options).expect_err(target).contains(flag),
-                    "{target} {flag}"
-                );
-            }
         }
     }
 }

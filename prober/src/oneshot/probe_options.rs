@@ -38,4 +38,8 @@ pub struct ProbeOptions {
     pub second_look: probity_proto::v1::LookMode,
     /// Address family, source address, resolver and fixed addresses.
     pub net: NetOptions,
+    /// The names of the given flags that only an HTTP target takes.
+    pub http_flags: Vec<&'static str>,
+    /// The names of the given flags that only a target with TLS takes.
+    pub tls_flags: Vec<&'static str>,
 }

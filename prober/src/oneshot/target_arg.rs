@@ -8,6 +8,7 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::{DnsTransport, TlsOptions};
 use probity_resources::target_url::TargetUrl;
 use probity_resources::{SourceFile, parse};
+use prost::Message;
 use serde_json::{Map, Value, json};
 
 use crate::oneshot::probe_options::ProbeOptions;
@@ -54,7 +55,7 @@ pub(crate) fn parse_kind(scheme: &str, rest: &str, options: &ProbeOptions) -> Re
     }
     let mut kind = parse_spec(&spec)?;
     if let Some(tls) = tls_options(&mut kind, scheme) {
-        apply_defaults(tls, &options.tls);
+        apply_flags(tls, &options.tls);
     }
     Ok(kind)
 }
@@ -79,32 +80,15 @@ fn tls_options<'k>(kind: &'k mut Kind, scheme: &str) -> Option<&'k mut TlsOption
     }
 }
 
-/// Copies a TLS option from `defaults` if the target does not set it. `defaults` holds the flags
-/// that apply to all targets.
-fn apply_defaults(target_options: &mut TlsOptions, defaults: &TlsOptions) {
-    target_options.skip_verify |= defaults.skip_verify;
-    target_options.require_staple |= defaults.require_staple;
-    for (target_options, defaults) in [
-        (&mut target_options.server_name, &defaults.server_name),
-        (&mut target_options.ca_pem, &defaults.ca_pem),
-        (&mut target_options.min_version, &defaults.min_version),
-        (&mut target_options.max_version, &defaults.max_version),
-        (
-            &mut target_options.client_certificate_secret_ref,
-            &defaults.client_certificate_secret_ref,
-        ),
-        (&mut target_options.client_key_secret_ref, &defaults.client_key_secret_ref),
-    ] {
-        if target_options.is_empty() {
-            target_options.clone_from(defaults);
-        }
+/// Takes each TLS option that the target does not set from the flags.
+fn apply_flags(of_target: &mut TlsOptions, flags: &TlsOptions) {
+    let mut merged = flags.clone();
+    // A merge replaces single values, but appends to a list.
+    if !of_target.pins.is_empty() {
+        merged.pins.clear();
     }
-    if target_options.min_days == 0 {
-        target_options.min_days = defaults.min_days;
-    }
-    if target_options.pins.is_empty() {
-        target_options.pins.clone_from(&defaults.pins);
-    }
+    merged.merge(of_target.encode_to_vec().as_slice()).expect("an encoded message decodes");
+    *of_target = merged;
 }
 
 fn parse_spec(spec: &Value) -> Result<Kind, String> {

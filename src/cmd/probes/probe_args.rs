@@ -1,23 +1,21 @@
 //! Arguments of `probity probe`: the targets, and the options that all of them share.
 
-mod flags;
+mod check;
+pub(super) mod credentials;
+mod document;
+mod http;
+mod net;
 #[cfg(test)]
 mod tests;
-
-use std::collections::BTreeMap;
+mod tls;
 
 use clap::Args;
-use probity_prober::oneshot::{self, ProbeOptions};
-use probity_proto::units;
-use probity_proto::v1::{CheckSpec, LookMode, PhaseLimit};
-use probity_resources::{DEFAULT_TIMEOUT, LOOK_MODES, RETRIES_MAX, choose};
+use probity_prober::oneshot;
+use probity_proto::v1::CheckSpec;
 
 use super::probe_files::args::ProbeFilesArgs;
-use flags::{HttpArgs, NetArgs, TlsArgs, limit};
-
-/// Secrets by name. `probity probe` takes secrets from its flags, whereas a prober reads them from
-/// its secrets directory.
-type Secrets = BTreeMap<String, String>;
+pub(crate) use check::{CheckArgs, CheckFlags};
+use credentials::Secrets;
 
 #[derive(Debug, Args)]
 #[command(after_help = "Targets:
@@ -95,114 +93,16 @@ pub(crate) struct ProbeArgs {
     pub(crate) count: u32,
 }
 
-// The flags that describe a check. `probe` runs it, and `add` writes it into a file.
-#[derive(Debug, Args)]
-pub(crate) struct CheckArgs {
-    #[arg(
-        long,
-        help = format!("Time limit for a run [default: {DEFAULT_TIMEOUT}]"),
-        value_parser = units::parse_duration,
-        value_name = "DURATION"
-    )]
-    pub(crate) timeout: Option<u64>,
-    #[command(flatten)]
-    net: NetArgs,
-    #[command(flatten)]
-    tls: TlsArgs,
-    #[command(flatten)]
-    http: HttpArgs,
-    /// Text to send to tcp, udp and ws targets; \r and \n are line ends
-    #[arg(long, value_name = "TEXT")]
-    send: Option<String>,
-    /// Regular expression that a tcp, udp or ws target's response must match
-    #[arg(long, value_parser = probity_resources::regex, value_name = "REGEX")]
-    expect: Option<String>,
-    /// Expect that the target cannot be reached, for example to test a firewall
-    #[arg(long)]
-    invert: bool,
-    /// Additional attempts in one run; the run is bad only if all attempts fail
-    #[arg(
-        long,
-        default_value_t = 0,
-        value_parser = clap::value_parser!(u32).range(0..=i64::from(RETRIES_MAX)),
-        value_name = "N"
-    )]
-    retries: u32,
-    /// Count a run as bad if it takes longer than this, such as 800ms. To limit one phase, name it,
-    /// as in connect=100ms; repeatable
-    #[arg(long, value_parser = limit, value_name = "[PHASE=]DURATION")]
-    max_duration: Vec<PhaseLimit>,
-    /// Count a run as bad if it has one of these warnings (oddities), such as redirect-downgrade;
-    /// `any` selects all of them; repeatable
-    #[arg(
-        long,
-        value_parser = probity_resources::oddity::fail_on_item,
-        value_delimiter = ',',
-        conflicts_with = "invert",
-        value_name = "ODDITY,..."
-    )]
-    fail_on: Vec<String>,
-    /// Send diagnostic requests after a failure: `safe` never repeats a POST or a dialogue, `full`
-    /// repeats those too, and `none` sends nothing
-    #[arg(
-        long,
-        value_parser = |text: &str| choose(LOOK_MODES, text),
-        default_value = "safe",
-        value_name = "safe|full|none"
-    )]
-    second_look: LookMode,
-}
-
-impl CheckArgs {
-    /// Returns the options that all targets share, and the secrets that these options refer to.
-    pub(crate) fn options(&self) -> Result<(ProbeOptions, Secrets), String> {
-        let mut secrets = BTreeMap::new();
-        let (tls, tcp_tls, starttls) = self.tls.options(&mut secrets)?;
-        let unescaped = self
-            .send
-            .as_ref()
-            .map(|text| text.replace("\\r", "\r").replace("\\n", "\n"))
-            .unwrap_or_default();
-        let options = ProbeOptions {
-            http: self.http.request(&mut secrets)?,
-            status: self.http.expect_status.clone(),
-            body: self.http.body_assertions(),
-            headers: self.http.header_assertions(),
-            tls,
-            tcp_tls,
-            starttls,
-            exchange: (unescaped, self.expect.clone().unwrap_or_default()),
-            timeout_us: self.timeout.unwrap_or(units::parse_duration(DEFAULT_TIMEOUT)?),
-            retries: self.retries,
-            invert: self.invert,
-            limits: self.max_duration.clone(),
-            fail_on: self.fail_on.clone(),
-            second_look: self.second_look,
-            net: self.net.options(),
-        };
-        Ok((options, secrets))
-    }
-
-    /// The value of `--min-days`, if it is given.
-    pub(crate) fn min_days(&self) -> Option<u32> {
-        self.tls.min_days
-    }
-
-    /// The value of `--max-redirs`, if it is given.
-    pub(crate) fn redirects_max(&self) -> Option<u32> {
-        self.http.max_redirs
-    }
-}
-
 impl ProbeArgs {
     /// Whether the user has chosen the HTTP statuses that are good.
     pub(crate) fn has_status_flag(&self) -> bool {
-        !self.check.http.expect_status.is_empty()
+        self.check.has_status_flag()
     }
 
     /// Returns the checks to run. The error contains all mistakes.
     pub(crate) fn checks(&self) -> Result<(Vec<CheckSpec>, Secrets), Vec<String>> {
-        let (mut options, secrets) = self.check.options().map_err(|problem| vec![problem])?;
+        let CheckFlags { mut options, secrets, .. } =
+            self.check.read().map_err(|problem| vec![problem])?;
         options.tls.skip_verify = self.insecure;
         let (checks, wrong): (Vec<_>, Vec<_>) = self
             .targets

@@ -4,7 +4,6 @@
 mod all_zones;
 pub(crate) mod args;
 mod columns;
-mod credentials;
 mod flags;
 mod folder;
 mod list;

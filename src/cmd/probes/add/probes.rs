@@ -15,22 +15,19 @@ use probity_rpc::v1::SourceFile;
 use serde::Serialize;
 use serde_json::Value;
 
-use super::credentials::{Credentials, secret_names};
 use super::flags::Flags;
 use super::folder::{Folder, Known};
 use super::stored::Stored;
 use super::{list, provisional, proxy_variables};
 use crate::Fail;
 use crate::args::NewFiles;
+use crate::cmd::probes::probe_args::credentials::{Credentials, Secrets, secret_names};
 use crate::cmd::shared::apply;
 use crate::render::output::print_err;
 
 /// The targets of a list often share one server, which must not get a burst.
 const LOOKS_MAX: usize = 8;
 const PROGRESS_EVERY: usize = 50;
-
-/// The texts of files in the secrets directory, by name.
-type Secrets = BTreeMap<String, String>;
 
 /// Where the new files will run.
 pub(crate) struct Surroundings<'a> {

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use clap::{CommandFactory, Parser};
 use probity_proto::lower;
+use probity_proto::v1::CheckSpec;
+use probity_proto::v1::check_kind::Kind;
 use probity_resources::{SourceFile, explain, parse};
 
 use crate::args::{Cli, Command};
@@ -216,4 +218,54 @@ fn help_lists_exactly_the_supported_options() {
             );
         }
     }
+}
+
+fn checks(line: &str) -> Result<Vec<CheckSpec>, String> {
+    let cli = Cli::try_parse_from(words(&format!("probity probe {line}"))).expect(line);
+    let Command::Probe(probe) = cli.command else { panic!("{line}") };
+    probe.checks().map(|(checks, _)| checks).map_err(|problems| problems.join("; "))
+}
+
+#[test]
+fn flags_of_another_kind_are_rejected() {
+    for (flags, error, good, bad) in [
+        (
+            "--min-days 14 --cert-status",
+            "--min-days, --cert-status cannot be used",
+            "https://h/ tls://h:1 wss://h/ grpcs://h:1 dns://1.1.1.1/a?transport=tls",
+            "ping://h udp://h:1 http://h/ ws://h/ grpc://h:1 h:1 dns://1.1.1.1/a",
+        ),
+        (
+            "--expect-status 200",
+            "--expect-status cannot be used",
+            "https://h/",
+            "h:1 tls://h dns://s/n ping://h ws://h/ grpc://h:1",
+        ),
+        (
+            "--send hi --expect ho",
+            "--send, --expect cannot be used",
+            "h:1 udp://h:1 ws://h/",
+            "https://h/ tls://h ping://h trace://h grpc://h:1",
+        ),
+        ("--data x", "--data, --json or --form cannot be used", "http://h/", "h:1 ws://h/"),
+    ] {
+        checks(&format!("{good} {flags}")).expect(flags);
+        for target in bad.split(' ') {
+            let rejection = checks(&format!("{target} {flags}")).expect_err(target);
+            assert!(rejection.starts_with(error), "{rejection}");
+        }
+    }
+}
+
+#[test]
+fn request_is_sent_as_typed_where_a_probe_would_reject_it() {
+    let line = "https://h/ -X PURGE -H b:1 -H a:1 -H a:2 -d $(document) -L --invert";
+
+    let check = checks(line).expect(line).remove(0);
+
+    let Some(Kind::Http(http)) = check.kind.and_then(|kind| kind.kind) else { panic!("{line}") };
+    let names = Vec::from_iter(http.headers.iter().map(|header| header.name.as_str()));
+    assert_eq!(names, ["b", "a", "a"]);
+    assert_eq!(http.method, "PURGE");
+    assert_eq!(http.body, "$(document)");
 }

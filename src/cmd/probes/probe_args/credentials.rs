@@ -12,8 +12,11 @@ use probity_proto::v1::CheckSpec;
 use probity_rpc::allow_file::AllowFile;
 use serde_json::{Value, json};
 
+/// The texts of secrets, by name.
+pub(crate) type Secrets = BTreeMap<String, String>;
+
 /// The secrets of one probe.
-pub(super) struct Credentials<'a> {
+pub(crate) struct Credentials<'a> {
     dir: &'a Path,
     probe: &'a str,
     target: &'a str,
@@ -24,7 +27,7 @@ pub(super) struct Credentials<'a> {
 }
 
 /// The secrets to which a part of a document refers.
-pub(super) fn secret_names(value: &Value) -> BTreeSet<String> {
+pub(crate) fn secret_names(value: &Value) -> BTreeSet<String> {
     if let Some(name) = value["secretRef"].as_str() {
         return BTreeSet::from([name.to_owned()]);
     }
@@ -38,7 +41,7 @@ pub(super) fn secret_names(value: &Value) -> BTreeSet<String> {
 
 /// The paths of the values below the name of a credential that cannot become secrets. A secret is
 /// always a string, so it would change the type of a number or an object.
-pub(super) fn exposed_fields(path: &str, value: &Value) -> Vec<String> {
+pub(crate) fn exposed_fields(path: &str, value: &Value) -> Vec<String> {
     let is_exposed = match value {
         Value::Array(items) => {
             return items.iter().flat_map(|item| exposed_fields(path, item)).collect();
@@ -58,13 +61,13 @@ pub(super) fn exposed_fields(path: &str, value: &Value) -> Vec<String> {
 }
 
 impl<'a> Credentials<'a> {
-    pub(super) fn new(dir: &'a Path, probe: &'a str, target: &'a str) -> Self {
+    pub(crate) fn new(dir: &'a Path, probe: &'a str, target: &'a str) -> Self {
         Credentials { dir, probe, target, rejected: BTreeSet::new(), planned: BTreeMap::new() }
     }
 
     /// Returns the text of each secret and of its `.allow` file, by the name of the file. If an
     /// existing file rejects `check`, it returns `None`, and the caller plans the secrets again.
-    pub(super) fn take_files(
+    pub(crate) fn take_files(
         &mut self,
         check: &CheckSpec,
         namespaces: &[String],
@@ -89,7 +92,7 @@ impl<'a> Credentials<'a> {
     }
 
     /// Plans a secret for the host of `url`, and returns its name.
-    pub(super) fn store_for(&mut self, url: &str, purpose: &str, value: &str) -> String {
+    pub(crate) fn store_for(&mut self, url: &str, purpose: &str, value: &str) -> String {
         let url = url::Url::parse(url).ok();
         let host = url.as_ref().and_then(url::Url::host_str).unwrap_or_default();
         let purpose = purpose.to_lowercase().replace(|c: char| !c.is_ascii_alphanumeric(), "-");
@@ -113,12 +116,12 @@ impl<'a> Credentials<'a> {
     }
 
     /// Plans a secret for the target, and returns `{secretRef: NAME}`.
-    pub(super) fn store(&mut self, purpose: &str, value: &str) -> Value {
+    pub(crate) fn store(&mut self, purpose: &str, value: &str) -> Value {
         json!({"secretRef": self.store_for(self.target, purpose, value)})
     }
 
     /// Replaces each credential in the value of the field `name`, at any depth.
-    pub(super) fn protect(&mut self, name: &str, value: &mut Value) {
+    pub(crate) fn protect(&mut self, name: &str, value: &mut Value) {
         match value {
             Value::String(text) if name != "secretRef" && is_credential(name, text) => {
                 *value = self.store(name, text);
@@ -130,7 +133,7 @@ impl<'a> Credentials<'a> {
     }
 
     /// Returns the text of `send`. Its last line break stays outside, because a secret loses that.
-    pub(super) fn protect_dialogue(&mut self, text: &str) -> String {
+    pub(crate) fn protect_dialogue(&mut self, text: &str) -> String {
         if !is_credential(text, text) {
             return text.to_owned();
         }
