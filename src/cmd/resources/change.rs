@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use probity_api::ChangeReview;
 use probity_rpc::v1::{ApplyReply, ApplyRequest};
+use serde_json::Value;
 
 use crate::args::{ApplyArgs, ChangeArgs, Output};
 use crate::client::api::{Api, request_id};
@@ -15,6 +16,11 @@ use crate::cmd::shared::parameters;
 use crate::render::output::{paint, print_err, print_error, print_lines, print_text};
 use crate::render::review_report::{self, ADVICE};
 use crate::{Fail, Outcome, exit};
+
+/// The command version of 0.5.0, the first release with `--set` and `--strict`.
+const VERSION_WITH_REVIEWS: u32 = 5;
+/// That of 0.6.0, which added `--accept`, and parameters outside of a probe's `spec`.
+const VERSION_WITH_ACCEPT: u32 = 6;
 
 pub(crate) async fn apply(api: &mut Api, args: ApplyArgs, output: Output) -> Outcome {
     let ApplyArgs { change, dry_run } = args;
@@ -102,15 +108,13 @@ async fn read_request(api: &mut Api, args: &ChangeArgs) -> Result<ApplyRequest, 
             return Err(Fail::no("--strict rejects another namespace; nothing was changed"));
         }
     }
-    let empty = ApplyRequest { default_namespace: api.namespace.clone(), ..Default::default() };
     if args.strict || !values.is_empty() {
-        // An earlier release would ignore these flags. Since 0.6.0, this review fails.
-        let accept = vec!["nothing".to_owned()];
-        let trial = ApplyRequest { dry_run: true, review: true, accept, ..empty.clone() };
-        let Some(review) = review_of(&send(api, &trial).await?) else {
+        // An earlier release would ignore these flags.
+        let version = read_command_version(api).await?;
+        if version < VERSION_WITH_REVIEWS {
             return Err(Fail::no("the server supports neither --set nor --strict: upgrade it"));
-        };
-        if review.passed && is_beyond_probes {
+        }
+        if version < VERSION_WITH_ACCEPT && is_beyond_probes {
             print_err!(
                 "warning: the server replaces parameters only in a probe's spec: upgrade it"
             );
@@ -120,7 +124,7 @@ async fn read_request(api: &mut Api, args: &ChangeArgs) -> Result<ApplyRequest, 
                 ));
             }
         }
-        if review.passed && !args.accept.is_empty() {
+        if version < VERSION_WITH_ACCEPT && !args.accept.is_empty() {
             return Err(Fail::no("the server does not support --accept: upgrade it"));
         }
     }
@@ -131,8 +135,22 @@ async fn read_request(api: &mut Api, args: &ChangeArgs) -> Result<ApplyRequest, 
         prune_selector: args.selector.as_deref().map(selector).transpose()?.unwrap_or_default(),
         parameters: values,
         accept: args.accept.clone(),
-        ..empty
+        default_namespace: api.namespace.clone(),
+        ..ApplyRequest::default()
     })
+}
+
+/// The latest command version of the leader's binary, because the leader handles a change. The
+/// version of the cluster is lower during an upgrade.
+async fn read_command_version(api: &mut Api) -> Result<u32, Fail> {
+    Ok(command_version(&api.read("/api/v1/status").await?))
+}
+
+fn command_version(status: &Value) -> u32 {
+    let mut members = status["members"].as_array().into_iter().flatten();
+    let leader = members.find(|member| member["id"] == status["leader"]["id"]);
+    let of_leader = leader.and_then(|leader| leader["commandVersion"].as_u64());
+    of_leader.max(status["cluster"]["version"].as_u64()).unwrap_or(0) as u32
 }
 
 pub(crate) fn review_of(reply: &ApplyReply) -> Option<ChangeReview> {
@@ -157,5 +175,24 @@ fn print_review(reply: &ApplyReply, args: &ChangeArgs, output: Output) {
         print_lines(&lines);
     } else {
         lines.into_iter().for_each(print_error);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn version_is_that_of_the_leader_during_an_upgrade() {
+        let members = json!([{"id": "a", "commandVersion": 5}, {"id": "b", "commandVersion": 6}]);
+        for (leader, expected) in
+            [(json!({"id": "a"}), 5), (json!({"id": "b"}), 6), (json!(null), 5)]
+        {
+            let status = json!({"cluster": {"version": 5}, "leader": leader, "members": members});
+
+            assert_eq!(command_version(&status), expected, "{status}");
+        }
     }
 }
