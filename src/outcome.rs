@@ -1,5 +1,6 @@
 //! The result of a command: an exit code, or an error to print.
 
+use std::fmt::Display;
 use std::process::ExitCode;
 
 /// The exit codes of the `probity` program, shared by all subcommands.
@@ -24,15 +25,15 @@ pub(crate) struct Fail {
 }
 
 impl Fail {
-    pub(crate) fn new(code: u8, message: impl Into<String>) -> Self {
-        Fail { code, message: message.into() }
+    pub(crate) fn new(code: u8, message: impl Display) -> Self {
+        Fail { code, message: message.to_string() }
     }
 
-    pub(crate) fn no(message: impl Into<String>) -> Self {
+    pub(crate) fn no(message: impl Display) -> Self {
         Fail::new(exit::NO, message)
     }
 
-    pub(crate) fn misuse(message: impl Into<String>) -> Self {
+    pub(crate) fn misuse(message: impl Display) -> Self {
         Fail::new(exit::MISUSE, message)
     }
 

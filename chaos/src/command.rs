@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::{AccessFlags, Pid, access};
+use probity_error::{Context, Error};
 use probity_proto::commands::{Commands, UNDO_TIMEOUT_US, join};
 use probity_proto::units::format_duration;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader};
@@ -40,12 +41,12 @@ pub struct Started {
 impl Started {
     /// Starts the command that makes a fault, unless the program of its undo is missing. After an
     /// error, nothing has run.
-    pub fn fault(commands: &Commands, output: Output) -> Result<Started, String> {
+    pub fn fault(commands: &Commands, output: Output) -> Result<Started, Error> {
         check_programs(commands)?;
         Started::spawn(&commands.run, output)
     }
 
-    fn spawn(words: &[String], output: Output) -> Result<Started, String> {
+    fn spawn(words: &[String], output: Output) -> Result<Started, Error> {
         let (program, arguments) = words.split_first().ok_or("the command is empty")?;
         let line = join(words);
         let stream = || match output {
@@ -55,7 +56,7 @@ impl Started {
         let mut command = Command::new(program);
         command.args(arguments).stdin(Stdio::null()).stdout(stream()).stderr(stream());
         let spawned = command.process_group(0).spawn();
-        let mut child = spawned.map_err(|error| format!("cannot start `{line}`: {error}"))?;
+        let mut child = spawned.context(format_args!("cannot start `{line}`"))?;
         if let (Some(stdout), Some(stderr)) = (child.stdout.take(), child.stderr.take()) {
             tokio::spawn(log_output(program.clone(), stdout));
             tokio::spawn(log_output(program.clone(), stderr));
@@ -69,13 +70,13 @@ impl Started {
     }
 
     /// Waits for the command, and says how it ended. Only the exit code 0 gives `Ok`.
-    pub async fn wait(&mut self) -> Result<String, String> {
+    pub async fn wait(&mut self) -> Result<String, Error> {
         let line = &self.line;
-        let status = self.child.wait().await.map_err(|e| format!("lost `{line}`: {e}"))?;
+        let status = self.child.wait().await.context(format_args!("lost `{line}`"))?;
         match status.code() {
             Some(0) => Ok(format!("`{line}` exited with 0")),
-            Some(code) => Err(format!("`{line}` exited with {code}")),
-            None => Err(format!("`{line}` was killed ({status})")),
+            Some(code) => Err(format!("`{line}` exited with {code}").into()),
+            None => Err(format!("`{line}` was killed ({status})").into()),
         }
     }
 
@@ -91,31 +92,33 @@ impl Started {
 
     /// Ends the fault of this command, and says what was done. An error means that the fault may
     /// still be in force. A command that failed is undone too, because it can have done a part.
-    pub async fn end(mut self, undo_by: &[String], output: Output) -> Result<String, String> {
+    pub async fn end(mut self, undo_by: &[String], output: Output) -> Result<String, Error> {
         if !self.stop().await {
             return undo(undo_by, output).await;
         }
         let undone = undo(undo_by, output).await?;
         match self.pid() {
-            Some(pid) => Err(format!("cannot stop `{}`, process {pid}; {undone}", self.line)),
+            Some(pid) => {
+                Err(format!("cannot stop `{}`, process {pid}; {undone}", self.line).into())
+            }
             None => Ok(format!("`{}` was stopped before it exited; {undone}", self.line)),
         }
     }
 }
 
 /// Runs the command that undoes a fault, if there is one.
-pub(crate) async fn undo(words: &[String], output: Output) -> Result<String, String> {
+pub(crate) async fn undo(words: &[String], output: Output) -> Result<String, Error> {
     if words.is_empty() {
         return Ok("the command has no undo, so its effect stays".to_owned());
     }
     let mut command = Started::spawn(words, output)?;
     match timeout(Duration::from_micros(UNDO_TIMEOUT_US), command.wait()).await {
         Ok(Ok(how)) => Ok(format!("the undo {how}")),
-        Ok(Err(how)) => Err(format!("the undo {how}, so the fault may still be active")),
+        Ok(Err(how)) => Err(format!("the undo {how}, so the fault may still be active").into()),
         Err(_) => {
             command.stop().await;
             let limit = format_duration(UNDO_TIMEOUT_US);
-            Err(format!("the undo `{}` did not exit within {limit}", command.line))
+            Err(format!("the undo `{}` did not exit within {limit}", command.line).into())
         }
     }
 }

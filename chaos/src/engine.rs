@@ -22,6 +22,7 @@ mod verify;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use probity_error::Error;
 use probity_proto::commands::is_command;
 use probity_proto::v1::{FaultState, ProxyInfo};
 use probity_scenario::{AnyKind, undo_class};
@@ -84,16 +85,18 @@ async fn verify_leftover(
     entry: &Entry,
     journal: &Journal,
     config: &EngineConfig,
-) -> Result<(), String> {
+) -> Result<(), Error> {
     if let Some(process) = journal.holder(entry) {
-        return Err(format!("process {} injected the fault, and still runs: end it", process.pid));
+        return Err(
+            format!("process {} injected the fault, and still runs: end it", process.pid).into()
+        );
     }
     if let Some(AnyKind::Proxy(_)) = AnyKind::find(&entry.kind) {
         return Ok(());
     }
     let (socket, id) = (config.injector.clone(), entry.fault.clone());
     let verify = move || host_fault::wait_until_undone(&socket, &id, LEFTOVER_WAIT);
-    tokio::task::spawn_blocking(verify).await.map_err(|error| error.to_string())?
+    tokio::task::spawn_blocking(verify).await.map_err(Error::from_source)?
 }
 
 impl Engine {
@@ -134,7 +137,7 @@ impl Engine {
                     FaultState::Undone,
                     "the fault ended with the process that injected it".to_owned(),
                 ),
-                Err(finding) => (FaultState::Unknown, finding),
+                Err(finding) => (FaultState::Unknown, finding.to_string()),
             };
             let _ = events_tx.try_send(FaultEvent {
                 contacts: Vec::new(),

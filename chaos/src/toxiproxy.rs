@@ -23,6 +23,7 @@ use axum::response::{IntoResponse, Response};
 pub(crate) use managed_proxy::{ManagedProxy, Settings};
 pub use messages::fuzz;
 use messages::{ApiError, ProxyInput};
+use probity_error::Error;
 use probity_input::tree::Remaining;
 use probity_server::connections::{Connections, Owner};
 use probity_server::listen::{Link, incoming};
@@ -96,9 +97,9 @@ impl Proxies {
 
     /// Creates the proxies of a configuration file, a list as in `POST /populate`, in JSON or YAML.
     /// Returns their number, and logs a warning for each key that has no effect.
-    pub async fn populate(&mut self, text: &str) -> Result<usize, String> {
+    pub async fn populate(&mut self, text: &str) -> Result<usize, Error> {
         let inputs: Option<Vec<ProxyInput>> = go_json::read(text.as_bytes()).or_else(|_| {
-            probity_input::deserialize(text, Remaining::default()).map_err(|e| e.to_string())
+            probity_input::deserialize(text, Remaining::default()).map_err(Error::from_source)
         })?;
         let inputs = inputs.ok_or("the file is empty: expected a list of proxies")?;
         for input in &inputs {
@@ -108,11 +109,11 @@ impl Proxies {
         }
         match self.0.populate(inputs).await {
             Ok(Answer::Json(_, value)) => match value["error"].as_str() {
-                Some(error) => Err(error.to_owned()),
+                Some(error) => Err(error.into()),
                 None => Ok(value["proxies"].as_array().map_or(0, Vec::len)),
             },
             Ok(Answer::Empty | Answer::Text(..)) => Ok(0),
-            Err(e) => Err(e.message),
+            Err(e) => Err(e.message.into()),
         }
     }
 

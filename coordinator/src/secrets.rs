@@ -8,6 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use probity_error::{Context, Error};
 use probity_proto::secret_uses::Destinations;
 use probity_resources::{kubernetes_secret, secret_name};
 use probity_rpc::allow_file::AllowFile;
@@ -57,7 +58,7 @@ impl Secrets {
     pub(crate) async fn check_own(&self) -> Vec<String> {
         let mut errors = Vec::new();
         for name in &self.own {
-            errors.extend(self.read(name).await.err());
+            errors.extend(self.read(name).await.err().map(|error| error.to_string()));
         }
         errors
     }
@@ -69,19 +70,19 @@ impl Secrets {
         name: &str,
         namespace: &str,
         to: &Destinations,
-    ) -> Result<String, String> {
+    ) -> Result<String, Error> {
         if self.own.contains(name) {
-            return Err(format!("secret {name:?} is reserved for the coordinator itself"));
+            return Err(format!("secret {name:?} is reserved for the coordinator itself").into());
         }
         if kubernetes_secret(name).is_some() {
             return match self.read_in_kubernetes(name, namespace).await {
                 Ok(value) => Ok(value.trim_end().to_owned()),
-                Err(why) => Err(format!("secret {name:?} cannot be read: {why}")),
+                Err(why) => Err(format!("secret {name:?} cannot be read: {why}").into()),
             };
         }
         secret_name(name)?;
         if let Some(denial) = self.check_use(name, namespace, to).await {
-            return Err(denial);
+            return Err(denial.into());
         }
         self.read(name).await
     }
@@ -114,15 +115,15 @@ impl Secrets {
     }
 
     /// Reads a secret for the coordinator itself.
-    pub(crate) async fn read(&self, name: &str) -> Result<String, String> {
+    pub(crate) async fn read(&self, name: &str) -> Result<String, Error> {
         secret_name(name)?;
         let dir = self.dir.as_ref().ok_or_else(|| {
             format!("secret {name:?} cannot be read: secretsDir is not set on this host")
         })?;
         let (dir, file) = (dir.clone(), name.to_owned());
         let read = self.reads.run(name, async move { secrets::read(&dir, &file).await }).await;
-        let read = read.map_err(|hung| hung.to_string())?;
-        let text = read.map_err(|e| format!("secret {name:?} cannot be read: {e}"))?;
+        let read = read.map_err(Error::from_source)?;
+        let text = read.context(format_args!("secret {name:?} cannot be read"))?;
         let secret = text.trim_end().to_owned();
         note_for_log(&secret);
         Ok(secret)
@@ -169,7 +170,7 @@ mod tests {
             ("../shop", "shop", None, "is not a valid name"),
         ] {
             assert!(
-                read(name, namespace, host).await.is_err_and(|said| said.contains(why)),
+                read(name, namespace, host).await.is_err_and(|said| said.to_string().contains(why)),
                 "{name} {host:?}"
             );
         }
@@ -180,7 +181,7 @@ mod tests {
             strict
                 .read_for("open", "search", &to(None))
                 .await
-                .is_err_and(|said| said.contains("no namespace may use secret"))
+                .is_err_and(|said| said.to_string().contains("no namespace may use secret"))
         );
         assert_eq!(
             strict.read_for("shop", "shop", &to(Some("hooks.example.com"))).await,

@@ -76,7 +76,7 @@ pub enum Error {
     Tls(#[from] TlsError),
     /// The blackbox configuration has problems.
     #[error("{0}")]
-    Blackbox(String),
+    Blackbox(probity_error::Error),
     /// The host cannot provide a timer or a thread.
     #[error("the host cannot provide a timer or a thread")]
     Host(#[source] std::io::Error),

@@ -146,7 +146,7 @@ fn full_injector_names_its_limit_and_recovers() {
         let connect = |_| UnixStream::connect(injector.socket()).expect("connects");
         let silent: Vec<UnixStream> = (0..100).map(connect).collect();
 
-        let error = ask().err().unwrap_or_default();
+        let error = ask().err().map(|e| e.to_string()).unwrap_or_default();
 
         assert!(error.contains("already serves 64 clients"), "{error}");
         drop(silent);

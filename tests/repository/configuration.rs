@@ -234,7 +234,7 @@ fn check_errors(table: &[(String, &str)]) {
         } else {
             ProberConfig::load(&path, true).err()
         };
-        let error = error.unwrap_or_default();
+        let error = error.map(|e| e.to_string()).unwrap_or_default();
         if !error.contains(expected) {
             wrong.push(format!("{text}\nhas the error: {error}\nexpected: {expected}"));
         }

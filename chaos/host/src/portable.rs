@@ -3,6 +3,7 @@
 use std::io;
 use std::path::Path;
 
+use probity_error::Error;
 use probity_scenario::host::{KINDS, Problem};
 
 use crate::interface::{Offer, Running, Status, Wish};
@@ -14,7 +15,7 @@ pub fn needs_linux(what: &str) -> String {
 }
 
 /// Returns why each kind is not available, so a game day is refused before it starts.
-pub fn ask_offer(_socket: &Path) -> Result<Offer, String> {
+pub fn ask_offer(_socket: &Path) -> Result<Offer, Error> {
     let mechanisms = KINDS.iter().map(|kind| (kind.name.to_owned(), Err(needs_linux(kind.name))));
     Ok(Offer {
         mechanisms: mechanisms.collect(),
@@ -24,7 +25,7 @@ pub fn ask_offer(_socket: &Path) -> Result<Offer, String> {
 }
 
 /// Succeeds, because no fault can have started.
-pub fn verify_undone(_socket: &Path, _label: &str) -> Result<(), String> {
+pub fn verify_undone(_socket: &Path, _label: &str) -> Result<(), Error> {
     Ok(())
 }
 

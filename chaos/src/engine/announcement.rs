@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use probity_error::Error;
 use probity_host_faults::{Offer, OfferedPod, ask_offer};
 use probity_proto::commands::HELPER_CAPABILITY;
 use probity_proto::v1::{Capability, Pod, UndoClass};
@@ -31,7 +32,7 @@ fn capability(name: String, detail: Result<String, String>) -> Capability {
     Capability { name, available, detail: detail.unwrap_or_else(|why| why), ..Default::default() }
 }
 
-fn announce(config: &EngineConfig, offer: Option<Result<Offer, String>>) -> Announcement {
+fn announce(config: &EngineConfig, offer: Option<Result<Offer, Error>>) -> Announcement {
     let mut announcement = Announcement::default();
     for kind in AnyKind::all() {
         let is_allowed = allows(&config.allow, kind.name());
@@ -45,7 +46,7 @@ fn announce(config: &EngineConfig, offer: Option<Result<Offer, String>>) -> Anno
             (AnyKind::Host(_), None) | (AnyKind::Command { .. } | AnyKind::Removal(_), _) => {
                 continue;
             }
-            (AnyKind::Host(_), Some(Err(why))) => Err(why.clone()),
+            (AnyKind::Host(_), Some(Err(why))) => Err(why.to_string()),
             (AnyKind::Host(_), Some(Ok(offer))) => {
                 duration_max_us = offer.duration_max_us;
                 let unknown = || Err("unknown to the injector: restart the injector".to_owned());

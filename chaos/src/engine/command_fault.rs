@@ -78,7 +78,7 @@ pub(super) async fn undo_leftovers(
     for (fault_id, undo, task) in undos {
         let (state, detail) = match timeout_at(begin + LEFTOVER_WAIT, task).await {
             Ok(Ok(Ok(how))) => (FaultState::Undone, how),
-            Ok(Ok(Err(why))) => (FaultState::Unknown, why),
+            Ok(Ok(Err(why))) => (FaultState::Unknown, why.to_string()),
             Ok(Err(_)) | Err(_) => {
                 (FaultState::Unknown, "the undo had not exited: see the prober's log".to_owned())
             }

@@ -114,7 +114,7 @@ impl Helper {
             let result = match (exit_code, child.id()) {
                 (Some(code), _) => Ok(format!("exited with {code}")),
                 (None, None) => Ok("was stopped".to_owned()),
-                (None, Some(pid)) => Err(format!("cannot stop process {pid}")),
+                (None, Some(pid)) => Err(format!("cannot stop process {pid}").into()),
             };
             let _ = news.send((id, News::CommandUndone(result))).await;
         });

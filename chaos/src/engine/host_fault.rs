@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::time::{Duration, Instant};
 
+use probity_error::{Context, Error};
 use probity_host_faults::{
     EffectSeen, Observation, RemoteFault, Running, Status, Wish, join_problems, verify_undone,
 };
@@ -38,11 +39,11 @@ pub(super) enum News {
     Lost(String),
     /// The attempt to undo the fault has finished. `Ok` means that nothing is left of the fault. An
     /// error says why that could not be confirmed.
-    Undone(Result<(), String>),
+    Undone(Result<(), Error>),
     /// The command of a step with `run` has exited. `Ok` if it succeeded.
-    CommandExited(Result<String, String>),
+    CommandExited(Result<String, Error>),
     /// Like `Undone`, for such a step.
-    CommandUndone(Result<String, String>),
+    CommandUndone(Result<String, Error>),
     /// The command of a check or a load has ended.
     HelperEnded(probity_proto::v1::HelperEnd),
 }
@@ -59,11 +60,11 @@ impl HostFault {
         socket: PathBuf,
         wish: Wish,
         news: mpsc::Sender<(String, News)>,
-    ) -> Result<HostFault, String> {
+    ) -> Result<HostFault, Error> {
         let (sender, permits) = sync_channel(1);
         let thread = Thread { socket, wish, permits, news };
         let started = std::thread::Builder::new().spawn(move || thread.run());
-        started.map(|_| HostFault(sender)).map_err(|e| format!("cannot start a thread: {e}"))
+        started.map(|_| HostFault(sender)).context("cannot start a thread")
     }
 
     /// Permits the fault to start, or to continue.
@@ -73,7 +74,7 @@ impl HostFault {
 }
 
 /// Asks the injector repeatedly to verify that the fault `id` is undone. Gives up after `limit`.
-pub(super) fn wait_until_undone(socket: &Path, id: &str, limit: Duration) -> Result<(), String> {
+pub(super) fn wait_until_undone(socket: &Path, id: &str, limit: Duration) -> Result<(), Error> {
     let begin = Instant::now();
     loop {
         let result = verify_undone(socket, id);
@@ -145,7 +146,7 @@ impl Thread {
         }
     }
 
-    fn undo(&self, mut fault: RemoteFault) -> Result<(), String> {
+    fn undo(&self, mut fault: RemoteFault) -> Result<(), Error> {
         let ended = fault.end();
         self.report_observation(&fault);
         drop(fault);

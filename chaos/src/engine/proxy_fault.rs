@@ -1,6 +1,7 @@
 //! A game day's fault on one of the prober's fault proxies. This module adds the fault's toxics,
 //! observes their effect, and removes them.
 
+use probity_error::Error;
 use probity_host_faults::EffectSeen;
 use probity_scenario::Fault;
 
@@ -55,11 +56,11 @@ impl ProxyFault {
     }
 
     /// Removes the toxics, and verifies that traffic passes.
-    pub(super) async fn undo(&self, proxies: &mut Registry) -> Result<String, String> {
+    pub(super) async fn undo(&self, proxies: &mut Registry) -> Result<String, Error> {
         let gone = || format!("fault proxy {:?} is not running", self.proxy);
         let proxy = proxies.get_mut(&self.proxy).ok_or_else(gone)?;
         proxy.end_fault();
-        verify(proxy.running().ok_or_else(gone)?).await
+        Ok(verify(proxy.running().ok_or_else(gone)?).await?)
     }
 }
 

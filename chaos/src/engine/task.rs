@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use probity_error::Error;
 use probity_host_faults::{EffectSeen, LEASE, Wish};
 use probity_os::own_traffic::UntaggedRun;
 use probity_proto::commands::{Commands, is_helper, join};
@@ -209,13 +210,14 @@ impl Task {
                 self.active.insert(id, active);
             }
             Err(reason) => {
-                let _ = self.events.send(event(&order, FaultState::Refused, reason)).await;
+                let _ =
+                    self.events.send(event(&order, FaultState::Refused, reason.to_string())).await;
             }
         }
     }
 
     /// Checks an order, and starts to track its fault. An error says why the fault is refused.
-    fn admit(&mut self, order: &FaultOrder) -> Result<Means, String> {
+    fn admit(&mut self, order: &FaultOrder) -> Result<Means, Error> {
         let mut claims = Vec::new();
         let means = match AnyKind::find(&order.spec.kind) {
             Some(AnyKind::Host(_)) => Means::Host,
@@ -226,7 +228,7 @@ impl Task {
                 Means::Command(Commands::from_params(&order.spec.params))
             }
             Some(AnyKind::Proxy(_) | AnyKind::Removal(_)) | None => {
-                let fault = Fault::parse(&order.spec).map_err(|e| e.to_string())?;
+                let fault = Fault::parse(&order.spec).map_err(Error::from_source)?;
                 claims.push(Claim::Proxy(fault.proxy().to_owned()));
                 Means::Proxy(fault)
             }
@@ -234,7 +236,7 @@ impl Task {
         if let Means::Command(commands) = &means {
             commands.check_allowed(&self.config.commands)?;
         } else if !allows(&self.config.allow, &order.spec.kind) {
-            return Err(format!("{} is not allowed on this host", order.spec.kind));
+            return Err(format!("{} is not allowed on this host", order.spec.kind).into());
         }
         let lease = Lease::new(self.now_us(), us(order.lease), us(order.not_after));
         self.rules.admit(&order.fault_id, claims, lease)?;
@@ -297,14 +299,14 @@ impl Task {
         };
         match HostFault::apply(self.config.injector.clone(), wish, self.news.clone()) {
             Ok(fault) => active.applied = Some(Applied::Host(fault)),
-            Err(reason) => self.on_applied(id, Err(reason)).await,
+            Err(reason) => self.on_applied(id, Err(reason.to_string())).await,
         }
     }
 
     async fn start_command(&mut self, id: &str, commands: Commands) {
         let command = match Started::fault(&commands, Output::Log) {
             Ok(command) => command,
-            Err(reason) => return self.on_applied(id, Err(reason)).await,
+            Err(reason) => return self.on_applied(id, Err(reason.to_string())).await,
         };
         self.on_applied(id, Ok(format!("`{}`", join(&commands.run)))).await;
         // The undo is on disk already. This entry lets the next process stop the command.
@@ -332,7 +334,7 @@ impl Task {
     }
 
     /// Only a command that succeeds has injected its fault. Any other is undone at once.
-    async fn on_command_exited(&mut self, id: &str, result: Result<String, String>) {
+    async fn on_command_exited(&mut self, id: &str, result: Result<String, Error>) {
         let Some(active) = self.active.get_mut(id) else { return };
         match result {
             Ok(detail) => {
@@ -341,7 +343,7 @@ impl Task {
             }
             Err(reason) => {
                 active.state = FaultState::Wanted;
-                self.rules.end(id, &reason, self.now_us());
+                self.rules.end(id, &reason.to_string(), self.now_us());
             }
         }
     }
@@ -422,7 +424,7 @@ impl Task {
         }
     }
 
-    async fn on_undone(&mut self, id: &str, result: Result<String, String>) {
+    async fn on_undone(&mut self, id: &str, result: Result<String, Error>) {
         let Some(active) = self.active.get(id) else { return };
         let reason = self.rules.end_reason(id, self.now_us()).unwrap_or_default();
         let effect = active.effect.as_ref().map(|met| format!("; {met}")).unwrap_or_default();
@@ -449,7 +451,11 @@ impl Task {
             ..event(&active.order, state, detail)
         };
         let _ = self.events.send(end).await;
-        self.rules.finish_step(id, result.map(drop), self.now_us());
+        self.rules.finish_step(
+            id,
+            result.map(drop).map_err(|error| error.to_string()),
+            self.now_us(),
+        );
     }
 
     async fn observe_proxy(&mut self, id: &str) {

@@ -63,6 +63,8 @@ pub struct Broken {
     pub message: String,
 }
 
+impl std::error::Error for Broken {}
+
 impl Broken {
     pub(crate) fn at((line, column): Place, message: impl Into<String>) -> Broken {
         Broken { line, column, message: message.into() }

@@ -21,6 +21,7 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 use probity_coordinator_node::Node;
+use probity_error::Error;
 use probity_otel::work;
 use probity_proto::v1::PushReport;
 use probity_rpc::access::Grant;
@@ -88,12 +89,12 @@ fn describe_client(link: &Link, authorization: Option<&str>) -> OnBehalfOf {
 
 /// Decodes the header in which another coordinator describes the client of a forwarded request. The
 /// error text is meant for the log.
-pub(crate) fn read(header: &[u8]) -> Result<Sender, String> {
+pub(crate) fn read(header: &[u8]) -> Result<Sender, Error> {
     let bytes = STANDARD_NO_PAD
         .decode(header)
         .or_else(|_| STANDARD.decode(header))
-        .map_err(|e| e.to_string())?;
-    let said = OnBehalfOf::decode(bytes.as_slice()).map_err(|e| e.to_string())?;
+        .map_err(Error::from_source)?;
+    let said = OnBehalfOf::decode(bytes.as_slice()).map_err(Error::from_source)?;
     let address: SocketAddr =
         said.origin.parse().map_err(|_| format!("{:?} is not an address", said.origin))?;
     let certified = said.certificate.map(|c| {

@@ -24,6 +24,7 @@ use access_list::{AccessList, LOOK_EVERY, bearer_grants, wall_s};
 use axum::http::HeaderMap;
 use openid::{Identity, OpenId, Session, SessionError, looks_like_jwt, looks_like_session};
 use probity_coordinator_node::Node;
+use probity_error::Error;
 use probity_proto::names::Name;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::{BrowserEdit, Command};
@@ -93,6 +94,10 @@ pub(crate) fn outside_pages(caller: Caller) -> Caller {
     }
 }
 
+fn unauthenticated(error: Error) -> Status {
+    Status::unauthenticated(error.to_string())
+}
+
 /// Identifies callers and checks their rights.
 #[derive(Debug, Clone)]
 pub(crate) struct Authorizer {
@@ -154,7 +159,7 @@ impl Authorizer {
         &self,
         link: &Link,
         authorization: Option<&str>,
-    ) -> Result<Option<Caller>, String> {
+    ) -> Result<Option<Caller>, Error> {
         Ok(self.page_caller(link, authorization).await?.map(outside_pages))
     }
 
@@ -220,7 +225,7 @@ impl Authorizer {
         &self,
         link: &Link,
         authorization: Option<&str>,
-    ) -> Result<Option<Caller>, String> {
+    ) -> Result<Option<Caller>, Error> {
         let origin = link.origin();
         if self.tls.is_none() {
             link.on_admitted(|| Owner::Anybody);
@@ -229,7 +234,7 @@ impl Authorizer {
         let now_us = self.node.now_us();
         if let Some(certified) = &link.certified {
             if let Some(why) = self.list.borrow().refuses(certified, wall_s()) {
-                return Err(why);
+                return Err(why.into());
             }
             link.on_admitted(|| Owner::Certified(certified.clone()));
             let credential = Credential::certificate(&certified.serial);
@@ -253,7 +258,7 @@ impl Authorizer {
                 let caller = self
                     .verify_session(&shown)
                     .and_then(|session| openid.session_caller(&session, wall_s(), origin));
-                caller.map_err(|error| error.to_string())?
+                caller.map_err(Error::from_source)?
             } else {
                 Box::pin(openid.caller(&shown, wall_s(), origin)).await?
             };
@@ -261,7 +266,8 @@ impl Authorizer {
         } else {
             return Err("the credential is not a token of this cluster (`probity token create \
                 NAME --role ROLE` makes one)"
-                .to_owned());
+                .to_owned()
+                .into());
         };
         if let Credential::Token { id } = &caller.credential
             && let Some(token) = self.list.borrow().expiries.get(id)
@@ -283,7 +289,7 @@ impl Authorizer {
         header: &[u8],
         rule: &Rule,
     ) -> Result<(forward::Sender, String), Status> {
-        let by = self.caller(link, None).await.map_err(Status::unauthenticated)?;
+        let by = self.caller(link, None).await.map_err(unauthenticated)?;
         let Some(by) = by.filter(|by| by.may_everywhere(&[Role::Coordinator])) else {
             tracing::warn!(
                 address = %link.address,
@@ -338,8 +344,7 @@ impl Authorizer {
         link: &Link,
         authorization: Option<&str>,
     ) -> Result<Admitted, Status> {
-        let caller =
-            self.page_caller(link, authorization).await.map_err(Status::unauthenticated)?;
+        let caller = self.page_caller(link, authorization).await.map_err(unauthenticated)?;
         let Some(caller) = caller else {
             if rule.scope == Scope::Open {
                 let caller = Caller {
@@ -464,7 +469,7 @@ impl LastingAccess {
             match self.gate.caller(&self.link, self.authorization.as_deref()).await {
                 Ok(Some(_)) => {}
                 Ok(None) => return "a credential is required".to_owned(),
-                Err(why) => return why,
+                Err(why) => return why.to_string(),
             }
         }
     }

@@ -21,12 +21,13 @@ mod token;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use probity_error::{Context, Error};
 use probity_proto::text::shorten;
 use probity_rpc::access::Caller;
 use probity_rpc::redact::Redactor;
 use serde_json::Value;
 
-use crate::egress::{Egress, attempt, cause, encode, read_limited};
+use crate::egress::{Egress, attempt, encode, read_limited, request_error};
 use crate::secrets::Secrets;
 pub(crate) use attempt::Attempt;
 pub(crate) use config::{OpenIdConfig, OpenIdFile};
@@ -121,13 +122,13 @@ pub(crate) struct OpenId {
 }
 
 impl OpenId {
-    pub(crate) fn new(config: OpenIdConfig, egress: &Egress) -> Result<OpenId, String> {
+    pub(crate) fn new(config: OpenIdConfig, egress: &Egress) -> Result<OpenId, Error> {
         let client = egress
             .own_client()?
             .timeout(TIMEOUT)
             .redirect(reqwest::redirect::Policy::none())
             .build()
-            .map_err(|e| cause(&e))?;
+            .map_err(request_error)?;
         let exchanges = tokio::sync::Semaphore::new(EXCHANGES_MAX);
         Ok(OpenId { config, client, keys: Mutex::default(), fetching: Arc::default(), exchanges })
     }
@@ -159,7 +160,7 @@ impl OpenId {
         attempt: &Attempt,
         code: &str,
         secrets: &Secrets,
-    ) -> Result<Identity, String> {
+    ) -> Result<Identity, Error> {
         let _turn =
             self.exchanges.try_acquire().map_err(|_| "too many concurrent logins: try again")?;
         let (url, client) = (self.endpoint("token_endpoint").await?, &self.config.audience);
@@ -170,27 +171,35 @@ impl OpenId {
         let hidden = Redactor::default();
         if let Some(name) = self.config.client_secret() {
             let secret = secrets.read(name).await.map_err(|error| {
-                tracing::warn!(error, "could not read openid.login.clientSecret");
+                tracing::warn!(
+                    error = error.to_string(),
+                    "could not read openid.login.clientSecret"
+                );
                 "the coordinator cannot read its client secret"
             })?;
             hidden.add(&secret);
             request = request.basic_auth(encode(client), Some(encode(&secret)));
         }
         let answer = read_json(url.as_str(), request, &hidden).await.inspect_err(|error| {
-            tracing::warn!(error, "could not exchange the code of a login for a token");
+            tracing::warn!(
+                error = error.to_string(),
+                "could not exchange the code of a login for a token"
+            );
         })?;
         let token = answer["id_token"].as_str().ok_or("the provider sent no ID token")?;
         let now_s = jiff::Timestamp::now().as_second();
         self.caller(token, now_s, String::new()).await?;
         let mut claims = split_token(token).map(|parts| parts.claims).unwrap_or_default();
         if claims["nonce"] != attempt.nonce() {
-            return Err("the token belongs to another login".to_owned());
+            return Err("the token belongs to another login".into());
         }
         let claim = &self.config.roles_claim;
         let has_groups = find_claim(&claims, claim).is_some();
         if !has_groups {
             let added = self.add_groups(&mut claims, answer["access_token"].as_str()).await;
-            added.map_err(|why| format!("the ID token has no claim {claim:?}, and {why}"))?;
+            added.map_err(|why| {
+                Error::new(format!("the ID token has no claim {claim:?}, and {why}"), why)
+            })?;
         }
         let Caller { name, grants, .. } =
             check_claims(&self.config, &claims, now_s, String::new())?;
@@ -198,13 +207,15 @@ impl OpenId {
             return Err(format!(
                 "the e-mail address of {name} is not verified, so it gets no role: verify it at \
                  the identity provider"
-            ));
+            )
+            .into());
         }
         if grants.is_empty() {
             return Err(format!(
                 "{name} is in no group that openid.roles names (the groups come from the claim \
                  {claim:?})"
-            ));
+            )
+            .into());
         }
         let is_usable = has_groups && looks_like_jwt(token);
         let token = if is_usable { Some(token.to_owned()) } else { None };
@@ -225,8 +236,8 @@ impl OpenId {
         hidden.add(access_token);
         let request = self.client.get(url.clone()).bearer_auth(access_token);
         let info = read_json(url.as_str(), request, &hidden).await.map_err(|error| {
-            tracing::warn!(error, "could not read the UserInfo of a login");
-            UserInfoError::Unavailable(error)
+            tracing::warn!(error = error.to_string(), "could not read the UserInfo of a login");
+            UserInfoError::Unavailable(error.to_string())
         })?;
         if !info["sub"].is_string() || info["sub"] != claims["sub"] {
             return Err(UserInfoError::OtherUser);
@@ -342,25 +353,27 @@ impl OpenId {
             Err(why) => {
                 tracing::warn!(
                     issuer = self.config.issuer,
-                    why,
+                    why = why.to_string(),
                     "could not fetch the keys of the identity provider"
                 );
-                cached.failure = Some(why);
+                cached.failure = Some(why.to_string());
             }
         }
     }
 
     /// Fetches the discovery document, then the keys.
-    async fn fetch(&self) -> Result<(Value, Vec<(String, Key)>), String> {
+    async fn fetch(&self) -> Result<(Value, Vec<(String, Key)>), Error> {
         let issuer = self.config.issuer.trim_end_matches('/');
         let discovery =
             self.document(&format!("{issuer}/.well-known/openid-configuration")).await?;
         if discovery["issuer"].as_str() != Some(&self.config.issuer) {
-            return Err(format!("its discovery document names issuer {}", discovery["issuer"]));
+            return Err(
+                format!("its discovery document names issuer {}", discovery["issuer"]).into()
+            );
         }
         let uri = discovery["jwks_uri"].as_str().ok_or("its discovery document has no jwks_uri")?;
         if self.config.endpoint(uri).is_none() {
-            return Err(format!("its jwks_uri {uri:?} is not an https URL"));
+            return Err(format!("its jwks_uri {uri:?} is not an https URL").into());
         }
         let document = self.document(uri).await?;
         let keys =
@@ -368,7 +381,7 @@ impl OpenId {
         Ok((discovery, keys.iter().filter_map(Key::read).take(KEYS_MAX).collect()))
     }
 
-    async fn document(&self, url: &str) -> Result<Value, String> {
+    async fn document(&self, url: &str) -> Result<Value, Error> {
         read_json(url, self.client.get(url), &Redactor::default()).await
     }
 }
@@ -385,10 +398,10 @@ async fn read_json(
     url: &str,
     request: reqwest::RequestBuilder,
     hidden: &Redactor,
-) -> Result<Value, String> {
+) -> Result<Value, Error> {
     let read = async {
-        let response = request.send().await.map_err(|e| cause(&e))?;
-        Ok::<_, String>((response.status(), read_body(url, response).await))
+        let response = request.send().await.map_err(request_error)?;
+        Ok::<_, Error>((response.status(), read_body(url, response).await))
     };
     let (status, answer) = attempt("identity provider", read).await?;
     if status.is_success() {
@@ -398,15 +411,15 @@ async fn read_json(
     let [code, description] = ["error", "error_description"]
         .map(|name| hidden.text(answer[name].as_str().unwrap_or_default().to_owned()));
     if code.is_empty() {
-        return Err(format!("{url} returned {status}"));
+        return Err(format!("{url} returned {status}").into());
     }
-    Err(format!("{url} returned {status} ({})", describe_refusal(&code, &description)))
+    Err(format!("{url} returned {status} ({})", describe_refusal(&code, &description)).into())
 }
 
-async fn read_body(url: &str, mut response: reqwest::Response) -> Result<Value, String> {
+async fn read_body(url: &str, mut response: reqwest::Response) -> Result<Value, Error> {
     let read = read_limited(&mut response, DOCUMENT_BYTES_MAX).await;
-    let Some(bytes) = read.map_err(|e| cause(&e))? else {
-        return Err(format!("{url} has more than {DOCUMENT_BYTES_MAX} bytes"));
+    let Some(bytes) = read.map_err(request_error)? else {
+        return Err(format!("{url} has more than {DOCUMENT_BYTES_MAX} bytes").into());
     };
-    serde_json::from_slice(&bytes).map_err(|e| format!("{url}: {e}"))
+    serde_json::from_slice(&bytes).context(format_args!("{url}"))
 }

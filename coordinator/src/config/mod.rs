@@ -20,6 +20,7 @@ use crate::pods::config::{KubernetesConfig, KubernetesFile};
 use crate::status_page::{StatusPageConfig, StatusPageFile};
 pub use probity_coordinator_node::links::LinkConfig;
 use probity_core::desired::TRACE_PPM;
+use probity_error::{Context, Error};
 use probity_otel::Otel;
 use probity_proto::docs::FieldRow;
 use probity_proto::names::{self, Name};
@@ -314,9 +315,9 @@ impl Heartbeat {
 }
 
 /// Returns the parsed keys, and the same keys as they were written.
-fn read_file(path: &Path) -> Result<(File, serde_json::Value), String> {
-    let text = probity_rpc::yaml::read(path)
-        .map_err(|e| format!("cannot read {}: {e}", path.display()))?;
+fn read_file(path: &Path) -> Result<(File, serde_json::Value), Error> {
+    let text =
+        probity_rpc::yaml::read(path).context(format_args!("cannot read {}", path.display()))?;
     let invalid = |e| format!("{}:{e}", path.display());
     let file = probity_rpc::yaml::parse(&text).map_err(invalid)?;
     Ok((file, probity_rpc::yaml::parse(&text).unwrap_or_default()))
@@ -330,7 +331,7 @@ fn required<T>(value: Option<T>, key: &str, path: &Path) -> Result<T, String> {
 impl CoordinatorConfig {
     /// Reads a configuration file. The error has one line for each problem. A configuration without
     /// TLS is rejected unless `insecure` is true (the option `--insecure`).
-    pub fn load(path: &Path, insecure: bool) -> Result<CoordinatorConfig, String> {
+    pub fn load(path: &Path, insecure: bool) -> Result<CoordinatorConfig, Error> {
         let (file, written) = read_file(path)?;
         Ok(CoordinatorConfig { written, ..CoordinatorConfig::of_file(file, path, insecure)? })
     }

@@ -7,6 +7,7 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
+use probity_error::Error;
 use probity_rpc::config::{HostPort, ListenAddress, Share, TlsDir, WebUrl, listen_address};
 use probity_rpc::tls::is_loopback;
 use probity_rpc::yaml;
@@ -72,7 +73,7 @@ pub struct UpConfig {
 
 impl UpFile {
     /// Reads the file, if there is one.
-    pub fn read(path: Option<&Path>, flags: UpFlags) -> Result<UpFile, String> {
+    pub fn read(path: Option<&Path>, flags: UpFlags) -> Result<UpFile, Error> {
         let (mut file, written) = match path {
             Some(path) => read_file(path)?,
             None => (yaml::parse("{}")?, Value::Null),
@@ -85,7 +86,8 @@ impl UpFile {
                 "{}: initialMembers is not for `up`, which starts alone (`probity cluster grow` \
                  or `cluster create --join` adds members)",
                 path.display()
-            ));
+            )
+            .into());
         }
         file.external_url.as_ref().map_or(Ok(()), check_external_url)?;
         let mut up = UpFile { file, written, path: path.map(Path::to_owned), login: flags.login };
@@ -94,7 +96,10 @@ impl UpFile {
         }
         let grown = up.authority().join(Grown::FILE);
         if let Ok(text) = yaml::read(&grown) {
-            up.stay_in_cluster(yaml::parse(&text).map_err(|e| format!("{}:{e}", grown.display()))?);
+            up.stay_in_cluster(
+                yaml::parse(&text)
+                    .map_err(|e| Error::new(format!("{}:{e}", grown.display()), e))?,
+            );
         }
         Ok(up)
     }

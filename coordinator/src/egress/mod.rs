@@ -14,6 +14,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use probity_error::Error;
 use probity_rpc::address::AddressPolicy;
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use reqwest::header::{AUTHORIZATION, HeaderValue};
@@ -88,7 +89,7 @@ impl Egress {
     /// Builds a client for a URL that a resource names. The client obeys the address policy, and
     /// follows at most `redirects` redirects. It keeps no idle connections, because thousands of
     /// receivers would use up all file descriptors.
-    pub(crate) fn client(&self, redirects: usize, tls: &TlsTexts) -> Result<ClientBuilder, String> {
+    pub(crate) fn client(&self, redirects: usize, tls: &TlsTexts) -> Result<ClientBuilder, Error> {
         let egress = self.clone();
         let follow = redirect::Policy::custom(move |attempt| {
             let (url, first) = (attempt.url(), attempt.previous().first());
@@ -110,11 +111,11 @@ impl Egress {
 
     /// Builds a client for a URL that the coordinator's own configuration names. It may connect to
     /// any address. Without a configured proxy, it obeys `HTTPS_PROXY` and the like.
-    pub(crate) fn own_client(&self) -> Result<ClientBuilder, String> {
+    pub(crate) fn own_client(&self) -> Result<ClientBuilder, Error> {
         self.builder(&TlsTexts::default())
     }
 
-    fn builder(&self, tls: &TlsTexts) -> Result<ClientBuilder, String> {
+    fn builder(&self, tls: &TlsTexts) -> Result<ClientBuilder, Error> {
         let mut tls = tls.config()?;
         tls.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
         let builder = reqwest::Client::builder()
@@ -168,8 +169,8 @@ impl Clients {
     pub(crate) async fn get(
         &self,
         tls: &str,
-        build: impl Future<Output = Result<reqwest::Client, String>>,
-    ) -> Result<reqwest::Client, String> {
+        build: impl Future<Output = Result<reqwest::Client, Error>>,
+    ) -> Result<reqwest::Client, Error> {
         let client = {
             let mut clients = self.0.lock().unwrap_or_else(PoisonError::into_inner);
             if clients.len() >= CLIENTS_MAX && !clients.contains_key(tls) {
@@ -207,6 +208,11 @@ pub(crate) fn encode(value: &str) -> String {
 /// that is limited to certain hosts cannot be used.
 pub(crate) fn host_of(url: &str) -> String {
     reqwest::Url::parse(url).ok().and_then(|u| u.host_str().map(str::to_owned)).unwrap_or_default()
+}
+
+/// Converts an error of `reqwest`. Its URL is left out, because a URL can be a secret.
+pub(crate) fn request_error(error: reqwest::Error) -> Error {
+    Error::new(cause(&error), error.without_url())
 }
 
 /// Returns the innermost cause of an error.

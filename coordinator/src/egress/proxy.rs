@@ -3,6 +3,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use hyper_util::client::proxy::matcher::Matcher;
+use probity_error::{Context, Error};
 use reqwest::Url;
 
 /// An HTTP proxy.
@@ -29,9 +30,9 @@ impl Proxy {
         url: &str,
         login: Option<(&str, &str)>,
         except: &[String],
-    ) -> Result<Proxy, String> {
+    ) -> Result<Proxy, Error> {
         Ok(Proxy {
-            url: url.parse().map_err(|e| format!("invalid proxy URL {url:?}: {e}"))?,
+            url: url.parse().context(format_args!("invalid proxy URL {url:?}"))?,
             credentials: login
                 .map(|(user, password)| STANDARD.encode(format!("{user}:{password}"))),
             is_trusted: false,

@@ -1,5 +1,6 @@
 //! The TLS settings of a coordinator's connections to other systems.
 
+use probity_error::{Context, Error};
 use probity_server::host_roots;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -15,12 +16,12 @@ pub(crate) struct TlsTexts {
 }
 
 impl TlsTexts {
-    pub(crate) fn config(&self) -> Result<ClientConfig, String> {
+    pub(crate) fn config(&self) -> Result<ClientConfig, Error> {
         let mut roots = RootCertStore::empty();
         if !self.ca.is_empty() {
             let own = CertificateDer::pem_slice_iter(self.ca.as_bytes()).filter_map(Result::ok);
             if roots.add_parsable_certificates(own).0 == 0 {
-                return Err("the secret of ca has no certificate in PEM".to_owned());
+                return Err("the secret of ca has no certificate in PEM".into());
             }
         }
         let config = probity_rpc::crypto::client_config()
@@ -33,6 +34,6 @@ impl TlsTexts {
         let own = own.filter_map(Result::ok).collect();
         let key = PrivateKeyDer::from_pem_slice(self.identity.as_bytes());
         let key = key.map_err(|_| "tls.clientKey has no key in PEM".to_owned())?;
-        config.with_client_auth_cert(own, key).map_err(|e| format!("tls.clientCertificate: {e}"))
+        config.with_client_auth_cert(own, key).context("tls.clientCertificate")
     }
 }

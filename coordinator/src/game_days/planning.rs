@@ -107,7 +107,11 @@ pub(super) async fn for_present_fleet(
         Ok(services) => (services, String::new()),
         Err(error) => (Vec::new(), error.to_string()),
     };
-    present.extend(evictions::candidates(&filled).await.map_err(Status::failed_precondition)?);
+    present.extend(
+        evictions::candidates(&filled)
+            .await
+            .map_err(|error| Status::failed_precondition(error.to_string()))?,
+    );
     let planned = run_blocking(move || {
         let plan = probity_scenario::plan(&scenario, &parameters, &present, &services, seed);
         plan.map_err(|problems| {

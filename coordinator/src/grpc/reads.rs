@@ -21,7 +21,8 @@ pub(super) type WatchStream =
 
 impl api::MetricSources for OperatorService {
     fn read_again(&self, objective: [String; 2], time: Range<i64>) -> api::Points<'_> {
-        Box::pin(read_again(&self.node, &self.clients.prometheus, objective, time))
+        let read = read_again(&self.node, &self.clients.prometheus, objective, time);
+        Box::pin(async { read.await.map_err(|error| error.to_string()) })
     }
 }
 

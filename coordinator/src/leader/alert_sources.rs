@@ -13,6 +13,7 @@ use jiff::Timestamp;
 use probity_coordinator_node::{Live, Node, dates};
 use probity_core::State;
 use probity_core::bounds::NAME_BYTES_MAX;
+use probity_error::Error;
 use probity_proto::footprint;
 use probity_proto::severity::is_urgent;
 use probity_proto::text::{printable, shorten};
@@ -143,7 +144,7 @@ impl Question {
                 let (named, mut active) =
                     tokio::join!(ask(query(&alerts.names, labels)), ask(ACTIVE.to_owned()));
                 if let Err(error) = &active {
-                    answer.unnamed_error = printable(&hidden.text(error.clone())).into_owned();
+                    answer.unnamed_error = printable(&hidden.text(error.to_string())).into_owned();
                     // The guard needs only the alerts with the labels, which may be few enough.
                     if named.is_ok() && !labels.is_empty() {
                         active = ask(format!("{ACTIVE}{}", label_filters(labels))).await;
@@ -154,7 +155,7 @@ impl Question {
             }
             Subject::Pods(guard) => guard.ask(&node).await.map(|found| answer.promql = Some(found)),
             Subject::Ready(group) => {
-                let count = ready::count(group).await.map_err(|error| error.to_string());
+                let count = ready::count(group).await.map_err(Error::from_source);
                 count.map(|count| answer.ready_pods = Some(count))
             }
             Subject::Promql(condition) => {
@@ -164,7 +165,7 @@ impl Question {
             }
         };
         if let Err(error) = asked {
-            answer.error = printable(&hidden.text(error)).into_owned();
+            answer.error = printable(&hidden.text(error.to_string())).into_owned();
         }
         // An answer that is not committed leaves the last one to grow old.
         let _ = node.propose(Node::command(Op::ExternalAlerts(answer))).await;
@@ -179,7 +180,7 @@ impl Alerts {
         endpoints: &Endpoints,
         hidden: &Redactor,
         path: String,
-    ) -> Result<Vec<Listed>, String> {
+    ) -> Result<Vec<Listed>, Error> {
         let receiver = Receiver::Alertmanager(self.source.alertmanager.clone().unwrap_or_default());
         let mut asked = JoinSet::new();
         for replica in endpoints.resolve(namespace, &receiver, hidden).await? {
@@ -191,8 +192,9 @@ impl Alerts {
         if answers.iter().any(Result::is_ok) {
             return Ok(answers.into_iter().flatten().flatten().collect());
         }
-        let errors: BTreeSet<String> = answers.into_iter().filter_map(Result::err).collect();
-        Err(Vec::from_iter(errors).join("; "))
+        let errors: BTreeSet<String> =
+            answers.into_iter().filter_map(Result::err).map(|error| error.to_string()).collect();
+        Err(Vec::from_iter(errors).join("; ").into())
     }
 
     /// The new urgent alerts that the scenario does not name, those with the labels first.
@@ -289,7 +291,7 @@ fn label_filters(labels: &BTreeMap<String, String>) -> String {
     filters
 }
 
-async fn list(replica: HttpEndpoint, path: String) -> Result<Vec<Listed>, String> {
+async fn list(replica: HttpEndpoint, path: String) -> Result<Vec<Listed>, Error> {
     let listed = match tokio::time::timeout(TIMEOUT, replica.get(&path)).await {
         Ok(Ok(json)) => serde_json::from_value(json)
             .map_err(|_| "the response is not a list of Alertmanager's alerts".to_owned()),

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use probity_coordinator_node::tasks::run_blocking;
+use probity_error::Error;
 use probity_input::Node;
 use probity_input::tree::{self, Remaining};
 use probity_proto::v1::OnwardRoute;
@@ -32,12 +33,13 @@ struct Choice<'a> {
 pub(super) async fn read<T: Send + 'static>(
     replica: &HttpEndpoint,
     look: impl FnOnce(&Routes) -> Result<T, String> + Send + 'static,
-) -> Result<T, String> {
+) -> Result<T, Error> {
     let status = replica.get("status").await.map_err(|failure| failure.text)?;
     let text = status["config"]["original"].as_str().ok_or("its status has no configuration")?;
     let text = text.to_owned();
     let parse = move || panics::contain_call("receiver", || look(&Routes::parse(&text)?));
-    run_blocking(parse).await.map_err(|e| e.to_string())?.map_err(|e| e.to_string())?
+    let contained = run_blocking(parse).await.map_err(Error::from_source)?;
+    Ok(contained.map_err(Error::from_source)??)
 }
 
 impl Routes {

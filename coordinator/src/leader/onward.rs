@@ -8,6 +8,7 @@ use probity_coordinator_node::{Live, Node};
 use probity_core::alerting::forwarding;
 use probity_core::bounds::NAME_BYTES_MAX;
 use probity_core::{State, resource_key};
+use probity_error::Error;
 use probity_proto::ResourceKind;
 use probity_proto::text::{printable, shorten};
 use probity_proto::v1::command::Op;
@@ -58,7 +59,8 @@ async fn answer(node: Node, endpoints: Endpoints, question: OnwardQuestion, rece
     let hidden = Redactor::default();
     let id = question.id;
     let found = find(&endpoints, question, &receiver, &hidden).await;
-    let mut route = found.unwrap_or_else(|error| OnwardRoute { error, ..OnwardRoute::default() });
+    let mut route = found
+        .unwrap_or_else(|error| OnwardRoute { error: error.to_string(), ..OnwardRoute::default() });
     for text in [&mut route.receivers, &mut route.error] {
         *text = shorten(&printable(&hidden.text(text.clone())), NAME_BYTES_MAX);
     }
@@ -74,10 +76,10 @@ async fn find(
     question: OnwardQuestion,
     receiver: &Receiver,
     hidden: &Redactor,
-) -> Result<OnwardRoute, String> {
+) -> Result<OnwardRoute, Error> {
     let OnwardQuestion { namespace, labels, inherited_labels, .. } = question;
     let alert = EpisodeRecord { labels, inherited_labels, ..EpisodeRecord::default() };
-    let mut found = Err("the receiver has no URL".to_owned());
+    let mut found = Err("the receiver has no URL".into());
     for replica in endpoints.resolve(&namespace, receiver, hidden).await? {
         if let Endpoint::Http(replica) = replica
             && found.is_err()

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use probity_coordinator_node::{Live, Node};
 use probity_core::slo::feed;
+use probity_error::Error;
 use probity_proto::v1::*;
 
 use super::prometheus::client::Client;
@@ -18,19 +19,19 @@ pub(super) async fn ask(
     prometheus: &Client,
     namespace: &str,
     condition: &PromqlCondition,
-) -> Result<PromqlAnswer, String> {
+) -> Result<PromqlAnswer, Error> {
     let query = MetricQuery { source: condition.source.clone(), ..MetricQuery::default() };
     let of_namespace = namespace.to_owned();
     let find = move |state: &probity_core::State, _: &Live<'_>| {
         feed::source(state, &of_namespace, &query).cloned()
     };
     let Some(source) = node.query(find).await.ok().flatten() else {
-        return Err(format!("DataSource {} was not found", condition.source));
+        return Err(format!("DataSource {} was not found", condition.source).into());
     };
     let asked = prometheus.instant(namespace, &source, &condition.query);
     match tokio::time::timeout(TIMEOUT, asked).await {
-        Ok(values) => compare(condition, &values?),
-        Err(_) => Err(format!("no response within {TIMEOUT:?}")),
+        Ok(values) => Ok(compare(condition, &values?)?),
+        Err(_) => Err(format!("no response within {TIMEOUT:?}").into()),
     }
 }
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use probity_coordinator_node::{Node, Peers};
+use probity_error::Error;
 use probity_proto::v1::MemberRecord;
 use probity_rpc::client::channel;
 use probity_rpc::tls::TlsFiles;
@@ -73,15 +74,15 @@ pub(crate) async fn identify(
     address: &str,
     tls: Option<&TlsFiles>,
     asker: Option<&MemberRecord>,
-) -> Result<IdentifyReply, String> {
-    let channel = channel(address, tls).map_err(|e| e.to_string())?;
+) -> Result<IdentifyReply, Error> {
+    let channel = channel(address, tls).map_err(Error::from_source)?;
     let mut client = PeerClient::new(channel);
     let call = client.identify(
         asker.map(|m| IdentifyRequest { id: m.id, name: m.name.clone() }).unwrap_or_default(),
     );
     match tokio::time::timeout(Duration::from_secs(3), call).await {
         Ok(Ok(reply)) => Ok(reply.into_inner()),
-        Ok(Err(status)) => Err(format!("{address}: {}", status.message())),
-        Err(_) => Err(format!("{address}: no response within 3 s")),
+        Ok(Err(status)) => Err(format!("{address}: {}", status.message()).into()),
+        Err(_) => Err(format!("{address}: no response within 3 s").into()),
     }
 }

@@ -14,6 +14,7 @@ use probity_coordinator_api as api;
 use probity_coordinator_node::{Live, Node, ProposeError};
 use probity_core::State;
 use probity_core::bounds::UNUSABLE_RECEIVERS_MAX;
+use probity_error::Error;
 use probity_otel::work::WORK;
 use probity_proto::ResourceKind;
 use probity_proto::receiver_kind::UNCONFIRMED;
@@ -104,7 +105,7 @@ impl Endpoints {
         namespace: &str,
         receiver: &Receiver,
         hidden: &Redactor,
-    ) -> Result<Vec<Endpoint>, String> {
+    ) -> Result<Vec<Endpoint>, Error> {
         let reader = self.reader(namespace, hidden);
         let mut found = Vec::new();
         for address in kind(receiver).addresses() {
@@ -260,11 +261,11 @@ impl Endpoints {
                 break;
             }
         }
-        result.map_err(|error| hidden.text(error))
+        result.map_err(|error| hidden.text(error.to_string()))
     }
 
     /// Also gets a token. That finds an expired secret, and keeps a refresh token in use.
-    async fn connect_mail(&self, server: &MailServer, hidden: &Redactor) -> Result<(), String> {
+    async fn connect_mail(&self, server: &MailServer, hidden: &Redactor) -> Result<(), Error> {
         if let Some((_, Proof::Token(request))) = &server.login {
             self.tokens.get(request, hidden).await?;
         }
@@ -286,7 +287,7 @@ impl Endpoints {
     pub(crate) async fn check(&self, namespace: &str, receiver: &Receiver) -> Result<(), String> {
         let hidden = Redactor::default();
         let resolved = self.resolve(namespace, receiver, &hidden).await;
-        resolved.map(drop).map_err(|error| hidden.text(error))
+        resolved.map(drop).map_err(|error| hidden.text(error.to_string()))
     }
 }
 

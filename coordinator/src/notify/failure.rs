@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use probity_error::Error;
+
 /// What is known about a message whose delivery failed.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Fate {
@@ -40,5 +42,11 @@ impl Failure {
 impl From<String> for Failure {
     fn from(text: String) -> Failure {
         Failure { text, ..Failure::default() }
+    }
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Failure {
+        error.to_string().into()
     }
 }

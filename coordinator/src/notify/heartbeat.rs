@@ -22,6 +22,7 @@ use probity_coordinator_node::{Live, Node};
 use probity_core::alerting::senders;
 use probity_core::alerting::urgent::UrgentReceivers;
 use probity_core::{State, blindness, resource_key};
+use probity_error::{Context, Error};
 use probity_proto::ResourceKind;
 use probity_proto::key;
 use probity_proto::v1::receiver_spec::Receiver;
@@ -32,7 +33,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::http_endpoint::parse_url;
 use crate::config::HeartbeatConfig;
-use crate::egress::{attempt, cause};
+use crate::egress::{attempt, request_error};
 use crate::member_group::Group;
 use crate::notify::endpoints::Endpoints;
 use crate::notify::notifications;
@@ -52,13 +53,13 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 const HAND_OVER_EVERY: Duration = Duration::from_secs(600);
 
 /// Why a switch did not get its heartbeat.
-#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, PartialEq, thiserror::Error)]
 enum Missed {
     /// Alerts cannot be delivered, so the switch should go off.
     #[error("{0}")]
-    Withheld(String),
+    Withheld(#[source] Error),
     #[error("{0}")]
-    CallFailed(String),
+    CallFailed(#[source] Error),
 }
 
 /// When this member calls the URL of a dead man's switch.
@@ -97,9 +98,9 @@ pub(crate) async fn run(
     stop: CancellationToken,
 ) {
     let client = endpoints.egress.own_client();
-    let client = match client.and_then(|c| c.timeout(CALL_TIMEOUT).build().map_err(|e| cause(&e))) {
+    let client = match client.and_then(|c| c.timeout(CALL_TIMEOUT).build().map_err(request_error)) {
         Ok(client) => client,
-        Err(error) => return log_change(&config, Some(&error)),
+        Err(error) => return log_change(&config, Some(&error.to_string())),
     };
     let mut leadership = node.leadership();
     let mut next = NextCall::Never;
@@ -201,17 +202,17 @@ async fn check_alerting(
     config: &HeartbeatConfig,
     urgent: &Urgent,
     endpoints: &Endpoints,
-) -> Result<(), String> {
+) -> Result<(), Error> {
     if let Some(overdue) = node.shared.overdue.borrow().as_ref().filter(|one| one.is_urgent) {
-        return Err(format!("this member is stuck, and has not sent {}", overdue.episode));
+        return Err(format!("this member is stuck, and has not sent {}", overdue.episode).into());
     }
-    node.read_index().await.map_err(|e| e.to_string())?;
+    node.read_index().await.map_err(Error::from_source)?;
     let add = |stuck: &mut BTreeSet<_>, state: &State, live: &Live<'_>, row: &OutboxRecord| {
         stuck.extend(stuck_receiver(state, row, live.now_us));
     };
     let stuck = api::fold(node, |state| &state.outbox, BTreeSet::new(), add)
         .await
-        .map_err(|e| e.to_string())?;
+        .map_err(Error::from_source)?;
     let switch = config.clone();
     let urgent = urgent.borrow().clone();
     let covered = node
@@ -220,19 +221,19 @@ async fn check_alerting(
             covered_receivers(state, &switch, &urgent, live.status.identity.id)
         })
         .await
-        .map_err(|e| e.to_string())??;
+        .map_err(Error::from_source)??;
     check_receivers(&covered, config, &stuck, endpoints).await
 }
 
 /// Calls the URL in the secret `name`.
-async fn call(client: &reqwest::Client, name: &str, endpoints: &Endpoints) -> Result<(), String> {
+async fn call(client: &reqwest::Client, name: &str, endpoints: &Endpoints) -> Result<(), Error> {
     let url = probity_rpc::secrets::not_empty(name, endpoints.secrets.read(name).await?)?;
     let sent = client
         .post(parse_url(url.trim())?)
         .send()
         .await
         .and_then(reqwest::Response::error_for_status);
-    sent.map(|_| ()).map_err(|e| format!("the call failed: {}", cause(&e.without_url())))
+    sent.map(|_| ()).map_err(|e| request_error(e.without_url())).context("the call failed")
 }
 
 /// Checks that working probers run the checks of the switch's namespace. Like the page, the switch
@@ -380,7 +381,7 @@ async fn check_receivers(
     switch: &HeartbeatConfig,
     stuck: &BTreeSet<ReceiverName>,
     endpoints: &Endpoints,
-) -> Result<(), String> {
+) -> Result<(), Error> {
     let one_is_enough = switch.namespace.is_empty();
     let mut broken = None;
     for (name, Covered { receiver, is_relayed }) in covered {
@@ -406,9 +407,9 @@ async fn check_receivers(
     match broken {
         None => Ok(()),
         Some(problem) if one_is_enough => {
-            Err(format!("none of {} receivers can be notified: {problem}", covered.len()))
+            Err(format!("none of {} receivers can be notified: {problem}", covered.len()).into())
         }
-        Some(problem) => Err(problem),
+        Some(problem) => Err(problem.into()),
     }
 }
 

@@ -2,13 +2,14 @@
 
 use std::time::{Duration, SystemTime};
 
+use probity_error::Error;
 use probity_resources::chat::{Call, Format};
 use serde_json::Value;
 
 use super::failure::{Failure, Fate};
 use super::receivers::{Body, Message};
 use super::signature::SigningKeys;
-use crate::egress::{self, Egress, TlsTexts, cause, is_http};
+use crate::egress::{self, Egress, TlsTexts, cause, is_http, request_error};
 
 /// Maximum number of bytes of a receiver's answer that an error message quotes.
 const ANSWER_BYTES_MAX: usize = 512;
@@ -62,9 +63,9 @@ impl HttpEndpoint {
         &self,
         method: reqwest::Method,
         url: reqwest::Url,
-    ) -> Result<reqwest::RequestBuilder, String> {
+    ) -> Result<reqwest::RequestBuilder, Error> {
         self.egress.check(&url).await?;
-        let client = self.egress.client(0, &self.tls)?.build().map_err(|e| cause(&e))?;
+        let client = self.egress.client(0, &self.tls)?.build().map_err(request_error)?;
         Ok(self.authorize(client.request(method, url).headers(self.headers.clone())))
     }
 

@@ -59,7 +59,7 @@ async fn repeat(notifier: &Notifier, lead: Delivery, now_us: i64) -> Result<(), 
     let (settled, hidden) = (BTreeSet::new(), Redactor::default());
     let all = notifier.endpoints.resolve(&lead.row.namespace, &receiver, &hidden).await;
     let mut replicas = Vec::new();
-    for endpoint in all.map_err(|error| hidden.text(error))? {
+    for endpoint in all.map_err(|error| hidden.text(error.to_string()))? {
         if !has_ended(&endpoint, &labels).await {
             replicas.push(endpoint);
         }

@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use probity_error::{Context, Error};
 use probity_rpc::address::AddressPolicy;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -30,7 +31,7 @@ pub(super) async fn connect(
     egress: &Egress,
     url: &reqwest::Url,
     tls: &TlsTexts,
-) -> Result<(), String> {
+) -> Result<(), Error> {
     let ((host, port), is_secure) = (host_and_port(url), url.scheme() == "https");
     let connect = async {
         let stream = match egress.proxy_for(url) {
@@ -39,7 +40,7 @@ pub(super) async fn connect(
                 let policy =
                     if proxy.is_trusted { Policy(AddressPolicy::Anywhere) } else { egress.policy };
                 let (host, port) = host_and_port(&proxy.url);
-                let stream = open(policy, host, port).await.map_err(|e| format!("proxy: {e}"))?;
+                let stream = open(policy, host, port).await.context("proxy")?;
                 if is_secure { tunnel(stream, proxy, url).await? } else { stream }
             }
         };
@@ -52,7 +53,7 @@ pub(super) async fn connect(
     let seconds = CONNECT_TIMEOUT.as_secs();
     connected
         .await
-        .unwrap_or_else(|_| Err(format!("{host}:{port} does not respond in {seconds} s")))
+        .unwrap_or_else(|_| Err(format!("{host}:{port} does not respond in {seconds} s").into()))
 }
 
 fn host_and_port(url: &reqwest::Url) -> (&str, u16) {
@@ -65,7 +66,7 @@ async fn tunnel(
     mut stream: TcpStream,
     proxy: &Proxy,
     url: &reqwest::Url,
-) -> Result<TcpStream, String> {
+) -> Result<TcpStream, Error> {
     let broken = |error: std::io::Error| format!("the connection to the proxy failed: {error}");
     let to = format!("{}:{}", url.host_str().unwrap_or_default(), host_and_port(url).1);
     let login = proxy.credentials.as_ref().map(|c| format!("Proxy-Authorization: Basic {c}\r\n"));
@@ -79,16 +80,16 @@ async fn tunnel(
     let status = head.split(|byte| *byte == b' ').nth(1).map(http::StatusCode::from_bytes);
     match status {
         Some(Ok(status)) if status.is_success() => Ok(stream),
-        Some(Ok(status)) => Err(format!("the proxy returned {status} for {to}")),
-        Some(Err(_)) | None => Err("the proxy does not speak HTTP".to_owned()),
+        Some(Ok(status)) => Err(format!("the proxy returned {status} for {to}").into()),
+        Some(Err(_)) | None => Err("the proxy does not speak HTTP".into()),
     }
 }
 
 /// Resolves `host` and opens a TCP connection to it. Fails without connecting if `policy` forbids
 /// any of the resolved IP addresses.
-pub(super) async fn open(policy: Policy, host: &str, port: u16) -> Result<TcpStream, String> {
+pub(super) async fn open(policy: Policy, host: &str, port: u16) -> Result<TcpStream, Error> {
     let found = tokio::net::lookup_host((host, port)).await;
-    let found = found.map_err(|e| format!("cannot find {host}: {e}"))?;
+    let found = found.context(format_args!("cannot find {host}"))?;
     let addresses: Vec<SocketAddr> = found.collect();
     addresses.iter().try_for_each(|address| policy.check(address.ip()))?;
     let mut error = format!("cannot find {host}");
@@ -99,7 +100,7 @@ pub(super) async fn open(policy: Policy, host: &str, port: u16) -> Result<TcpStr
             Err(e) => error = format!("cannot connect to {host}:{port}: {e}"),
         }
     }
-    Err(error)
+    Err(error.into())
 }
 
 /// Starts TLS on a connection, and verifies the certificate of the host.
@@ -108,9 +109,9 @@ pub(super) async fn secure(
     host: &str,
     port: u16,
     tls: &TlsTexts,
-) -> Result<TlsStream<TcpStream>, String> {
-    let name = ServerName::try_from(host.to_owned()).map_err(|e| e.to_string())?;
+) -> Result<TlsStream<TcpStream>, Error> {
+    let name = ServerName::try_from(host.to_owned()).map_err(Error::from_source)?;
     let connector = TlsConnector::from(Arc::new(tls.config()?));
     let secured = connector.connect(name, stream).await;
-    secured.map_err(|e| format!("the TLS handshake with {host}:{port} fails: {e}"))
+    secured.context(format_args!("the TLS handshake with {host}:{port} fails"))
 }

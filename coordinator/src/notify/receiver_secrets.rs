@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use probity_error::Error;
 use probity_proto::secret_refs;
 use probity_proto::secret_uses::{Destinations, SecretUses};
 use probity_proto::v1::receiver_auth::Auth;
@@ -39,7 +40,7 @@ pub(crate) struct Reader<'a> {
 impl Reader<'_> {
     /// Reads the secret called `name`, which the caller plans to send to `host`. The read fails if
     /// the secret is not allowed for that host, or for one of its routes.
-    async fn secret(&self, name: &str, host: Option<&str>) -> Result<String, String> {
+    async fn secret(&self, name: &str, host: Option<&str>) -> Result<String, Error> {
         let to = self.uses.destinations(name, host);
         let secret = self.secrets.read_for(name, self.namespace, &to).await?;
         self.hidden.add(&secret);
@@ -47,16 +48,16 @@ impl Reader<'_> {
     }
 
     /// Like `secret`, for a token, a key or a URL, which must not be empty.
-    pub(crate) async fn token(&self, name: &str, host: Option<&str>) -> Result<String, String> {
-        probity_rpc::secrets::not_empty(name, self.secret(name, host).await?)
+    pub(crate) async fn token(&self, name: &str, host: Option<&str>) -> Result<String, Error> {
+        Ok(probity_rpc::secrets::not_empty(name, self.secret(name, host).await?)?)
     }
 
     /// Like `secret`, but returns an empty string if `name` is empty.
-    async fn optional(&self, name: &str, host: &str) -> Result<String, String> {
+    async fn optional(&self, name: &str, host: &str) -> Result<String, Error> {
         if name.is_empty() { Ok(String::new()) } else { self.secret(name, Some(host)).await }
     }
 
-    async fn credential(&self, key: Key<'_>, host: &str) -> Result<Credential, String> {
+    async fn credential(&self, key: Key<'_>, host: &str) -> Result<Credential, Error> {
         let token = async |name: &str| self.token(name, Some(host)).await;
         Ok(match key {
             Key::None => Credential::None,
@@ -77,7 +78,7 @@ impl Reader<'_> {
     }
 
     /// Replaces each `$(secrets.NAME)` in the headers of a request to `host`.
-    async fn headers(&self, written: &[Header], host: &str) -> Result<HeaderMap, String> {
+    async fn headers(&self, written: &[Header], host: &str) -> Result<HeaderMap, Error> {
         let mut headers = HeaderMap::new();
         for Header { name, value } in written {
             let invalid = || format!("header {name:?} has a line break or a control character");
@@ -87,7 +88,9 @@ impl Reader<'_> {
                 let (secret, after) = piece.split_once(')').unwrap_or((piece, ""));
                 text.extend([self.token(secret, Some(host)).await?.trim(), after]);
                 if text.len() > HEADER_BYTES_MAX {
-                    return Err(format!("header {name:?} has more than {HEADER_BYTES_MAX} bytes"));
+                    return Err(
+                        format!("header {name:?} has more than {HEADER_BYTES_MAX} bytes").into()
+                    );
                 }
             }
             let mut value = HeaderValue::from_bytes(text.as_bytes()).map_err(|_| invalid())?;
@@ -98,7 +101,7 @@ impl Reader<'_> {
     }
 
     /// Returns the way to a receiver that may have a proxy of its own.
-    async fn egress(&self, proxy: Option<&HttpProxy>) -> Result<Egress, String> {
+    async fn egress(&self, proxy: Option<&HttpProxy>) -> Result<Egress, Error> {
         let Some(own) = proxy else { return Ok(self.egress.clone()) };
         let password = self.optional(&own.password_secret_ref, &host_of(&own.url)).await?;
         let login =
@@ -117,7 +120,7 @@ impl Reader<'_> {
         }
     }
 
-    pub(crate) async fn http(&self, address: HttpAddress<'_>) -> Result<HttpEndpoint, String> {
+    pub(crate) async fn http(&self, address: HttpAddress<'_>) -> Result<HttpEndpoint, Error> {
         let mut uses = self.uses.clone();
         let url = match &address.url {
             Url::Open(url) => url.clone(),
@@ -135,7 +138,7 @@ impl Reader<'_> {
         if let Url::Secret(name) = address.url
             && reader.token(name, None).await? != url
         {
-            return Err(format!("secret {name:?} has changed while it was read"));
+            return Err(format!("secret {name:?} has changed while it was read").into());
         }
         let host = host_of(&url);
         let credential = reader.credential(address.key, &host).await?;
@@ -167,7 +170,7 @@ impl Reader<'_> {
         })
     }
 
-    pub(crate) async fn mail_server(&self, r: &EmailReceiver) -> Result<MailServer, String> {
+    pub(crate) async fn mail_server(&self, r: &EmailReceiver) -> Result<MailServer, Error> {
         let uses = of_mail(r);
         let reader = Reader { uses: &uses, ..*self };
         let (host, port) = r.server.rsplit_once(':').unwrap_or((&r.server, ""));
@@ -199,7 +202,7 @@ impl Reader<'_> {
         &self,
         oauth2: &EmailOAuth2,
         server: &str,
-    ) -> Result<TokenRequest, String> {
+    ) -> Result<TokenRequest, Error> {
         let issuer = host_of(&oauth2.token_url);
         // The token is as good as the secret, so the mail server must be allowed for it too.
         let secret = async |name: &str| {

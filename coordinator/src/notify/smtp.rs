@@ -13,6 +13,7 @@ use lettre::transport::smtp::client::{AsyncSmtpConnection, AsyncTokioStream};
 use lettre::transport::smtp::commands::{Auth, Data, Mail, Rcpt, Starttls};
 use lettre::transport::smtp::extension::{ClientId, Extension};
 use lettre::transport::smtp::response::{Code, Response};
+use probity_error::Error;
 use probity_proto::v1::EmailTls;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
@@ -107,8 +108,11 @@ impl MailServer {
     }
 
     /// Connects to the server and quits, without sending a message.
-    pub(super) async fn try_connect(&self, policy: Policy) -> Result<(), String> {
-        within(CHECK_TIMEOUT, self.connect(policy)).await.map(quit).map_err(|failure| failure.text)
+    pub(super) async fn try_connect(&self, policy: Policy) -> Result<(), Error> {
+        within(CHECK_TIMEOUT, self.connect(policy))
+            .await
+            .map(quit)
+            .map_err(|failure| failure.text.into())
     }
 
     async fn log_in(
@@ -282,7 +286,11 @@ mod tests {
             let _ = stream.write_all(greeting.as_bytes()).await;
             let _ = stream.read_to_end(&mut Vec::new()).await;
         });
-        server.try_connect(Policy(AddressPolicy::of(true, false))).await.expect_err("a failure")
+        server
+            .try_connect(Policy(AddressPolicy::of(true, false)))
+            .await
+            .expect_err("a failure")
+            .to_string()
     }
 
     /// Sends a mail to a server that gives these answers to the verbs, and never answers QUIT.

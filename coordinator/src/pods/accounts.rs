@@ -29,14 +29,15 @@ pub(crate) async fn identify_pod(config: &KubernetesConfig, token: &str) -> Resu
     let Ok(_permit) = REVIEWS.try_acquire() else {
         return Err(Status::unavailable("too many concurrent pod enrolments: try again"));
     };
-    let server = ApiServer::of_this_pod().map_err(Status::failed_precondition)?;
+    let server =
+        ApiServer::of_this_pod().map_err(|error| Status::failed_precondition(error.to_string()))?;
     let request = json!({
         "apiVersion": "authentication.k8s.io/v1",
         "kind": "TokenReview",
         "spec": {"token": token, "audiences": [config.audience]},
     });
     let review = server.create("/apis/authentication.k8s.io/v1/tokenreviews", &request).await;
-    let review = review.map_err(Status::unavailable)?;
+    let review = review.map_err(|error| Status::unavailable(error.to_string()))?;
     admit(config, &server.namespace, &review["status"]).map_err(Status::permission_denied)
 }
 

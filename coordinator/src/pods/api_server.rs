@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use probity_error::{Context, Error};
 use reqwest::{Method, RequestBuilder, StatusCode};
 use serde_json::Value;
 
-use crate::egress::{attempt, cause, encode, read_limited};
+use crate::egress::{attempt, cause, encode, read_limited, request_error};
 
 /// The directory in which a pod finds its service account.
 const ACCOUNT_DIR: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
@@ -30,7 +31,7 @@ pub(crate) struct Account {
 
 impl Account {
     /// The service account of this pod. Returns `None` outside of Kubernetes.
-    pub(crate) fn of_this_pod() -> Result<Option<Account>, String> {
+    pub(crate) fn of_this_pod() -> Result<Option<Account>, Error> {
         let names = ["KUBERNETES_SERVICE_HOST", "KUBERNETES_SERVICE_PORT"];
         let [Ok(host), Ok(port)] = names.map(std::env::var) else { return Ok(None) };
         let host = if host.contains(':') { format!("[{host}]") } else { host };
@@ -40,10 +41,10 @@ impl Account {
 }
 
 /// Reads a file of this pod's service account. The kubelet keeps these files in memory.
-pub(crate) fn read_account_file(name: &str) -> Result<String, String> {
+pub(crate) fn read_account_file(name: &str) -> Result<String, Error> {
     std::fs::read_to_string(format!("{ACCOUNT_DIR}/{name}"))
         .map(|text| text.trim().to_owned())
-        .map_err(|e| format!("cannot read {ACCOUNT_DIR}/{name}: {e}"))
+        .context(format_args!("cannot read {ACCOUNT_DIR}/{name}"))
 }
 
 /// A client with the rights of one account.
@@ -59,12 +60,12 @@ impl ApiServer {
         ApiServer { client, account, namespace: String::new() }
     }
 
-    pub(super) fn of_this_pod() -> Result<ApiServer, String> {
+    pub(super) fn of_this_pod() -> Result<ApiServer, Error> {
         let account = Account::of_this_pod()?
             .ok_or("KUBERNETES_SERVICE_HOST or its port is not set: expected to run in a pod")?;
         let namespace = read_account_file("namespace")?;
         let roots =
-            probity_rpc::tls::TlsFiles::new(ACCOUNT_DIR).roots().map_err(|e| e.to_string())?;
+            probity_rpc::tls::TlsFiles::new(ACCOUNT_DIR).roots().map_err(Error::from_source)?;
         probity_rpc::crypto::install();
         let tls = probity_rpc::crypto::client_config().with_root_certificates(roots);
         let client = reqwest::Client::builder()
@@ -73,7 +74,7 @@ impl ApiServer {
             .no_proxy()
             .redirect(reqwest::redirect::Policy::none())
             .build()
-            .map_err(|e| cause(&e))?;
+            .map_err(request_error)?;
         Ok(ApiServer { namespace, ..ApiServer::new(client, account) })
     }
 
@@ -94,13 +95,13 @@ impl ApiServer {
     }
 
     /// Reads an object of this pod's namespace. Returns `None` if it does not exist.
-    pub(super) async fn get(&self, plural: &str, name: &str) -> Result<Option<Value>, String> {
+    pub(super) async fn get(&self, plural: &str, name: &str) -> Result<Option<Value>, Error> {
         let path = format!("{}/{name}", self.path_of(plural));
         self.read(self.request(Method::GET, &path)).await
     }
 
     /// Sends a request for an object or a list. Returns `None` if that does not exist.
-    pub(super) async fn read(&self, request: RequestBuilder) -> Result<Option<Value>, String> {
+    pub(super) async fn read(&self, request: RequestBuilder) -> Result<Option<Value>, Error> {
         match self.send(request).await? {
             (StatusCode::NOT_FOUND, status) if status["reason"] == "NotFound" => Ok(None),
             answer => accepted(answer).map(Some),
@@ -108,7 +109,7 @@ impl ApiServer {
     }
 
     /// Creates an object, and returns it as the server has completed it.
-    pub(super) async fn create(&self, path: &str, object: &Value) -> Result<Value, String> {
+    pub(super) async fn create(&self, path: &str, object: &Value) -> Result<Value, Error> {
         accepted(self.send(self.request(Method::POST, path).json(object)).await?)
     }
 
@@ -123,22 +124,22 @@ impl ApiServer {
         }
     }
 
-    pub(super) async fn send(
-        &self,
-        request: RequestBuilder,
-    ) -> Result<(StatusCode, Value), String> {
-        let failed = |e| format!("cannot reach Kubernetes at {}: {}", self.account.url, cause(&e));
+    pub(super) async fn send(&self, request: RequestBuilder) -> Result<(StatusCode, Value), Error> {
+        let failed = |error| {
+            let url = &self.account.url;
+            Error::new(format!("cannot reach Kubernetes at {url}: {}", cause(&error)), error)
+        };
         let read = async {
             let mut response = request.send().await.map_err(failed)?;
             let body = read_limited(&mut response, ANSWER_BYTES_MAX).await.map_err(failed)?;
-            Ok::<_, String>((response.status(), body))
+            Ok::<_, Error>((response.status(), body))
         };
         let (status, body) = attempt("data source", read).await?;
         let Some(body) = body else {
-            return Err(format!("Kubernetes sent more than {ANSWER_BYTES_MAX} bytes"));
+            return Err(format!("Kubernetes sent more than {ANSWER_BYTES_MAX} bytes").into());
         };
         let object = serde_json::from_slice(&body)
-            .map_err(|_| format!("Kubernetes returned {status}, but not in JSON"))?;
+            .map_err(|e| Error::new(format!("Kubernetes returned {status}, but not in JSON"), e))?;
         Ok((status, object))
     }
 }
@@ -148,7 +149,7 @@ pub(super) fn path_in(namespace: &str, plural: &str, name: &str) -> String {
     format!("/api/v1/namespaces/{}/{plural}/{}", encode(namespace), encode(name))
 }
 
-pub(super) fn accepted((status, object): (StatusCode, Value)) -> Result<Value, String> {
+pub(super) fn accepted((status, object): (StatusCode, Value)) -> Result<Value, Error> {
     if status.is_success() {
         return Ok(object);
     }
@@ -160,7 +161,7 @@ pub(super) fn accepted((status, object): (StatusCode, Value)) -> Result<Value, S
             text = format!("{text} {cause}");
         }
     }
-    Err(format!("Kubernetes returned {status}: {text}"))
+    Err(format!("Kubernetes returned {status}: {text}").into())
 }
 
 /// Whether the same request may succeed soon, as while a budget is "still being processed".
@@ -183,7 +184,7 @@ mod tests {
             let answer =
                 (StatusCode::TOO_MANY_REQUESTS, json!({"message": "No.", "details": details}));
             assert_eq!(asks_to_retry(&answer), seconds > 0);
-            assert!(accepted(answer).expect_err("refused").ends_with("No. Budget a."));
+            assert!(accepted(answer).expect_err("refused").to_string().ends_with("No. Budget a."));
         }
     }
 }

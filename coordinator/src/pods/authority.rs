@@ -5,6 +5,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use probity_error::Error;
 use probity_rpc::access::{Grant, Role};
 use probity_rpc::client::describe;
 use probity_rpc::pki::{self, Authority, Checked, LIFETIME_MAX, PkiError, Subject};
@@ -15,7 +16,7 @@ use super::api_server::ApiServer;
 /// Makes sure that this pod's namespace has a Secret `name` with `ca.crt` and `ca.key`, and a
 /// ConfigMap `name` with only `ca.crt`. Never changes an existing object. `viewer` names a further
 /// Secret, which gets the certificate of a viewer.
-pub async fn ensure(name: &str, viewer: Option<&str>) -> Result<(), String> {
+pub async fn ensure(name: &str, viewer: Option<&str>) -> Result<(), Error> {
     let server = ApiServer::of_this_pod()?;
     let published = server.get("configmaps", name).await?;
     let secret = match (server.get("secrets", name).await?, &published) {
@@ -30,7 +31,8 @@ pub async fn ensure(name: &str, viewer: Option<&str>) -> Result<(), String> {
             return Err(format!(
                 "the Secret {name} is lost: restore it, or delete the ConfigMap {name} to get a \
                  new authority"
-            ));
+            )
+            .into());
         }
     };
     let read = |key: &str| {
@@ -53,7 +55,8 @@ pub async fn ensure(name: &str, viewer: Option<&str>) -> Result<(), String> {
         Some(map) if map["data"]["ca.crt"] == certificate => Ok(()),
         Some(_) => Err(format!(
             "the Secret and the ConfigMap {name} differ in ca.crt: delete the ConfigMap"
-        )),
+        )
+        .into()),
         None => {
             let map = object("ConfigMap", name, json!({"ca.crt": certificate}));
             server.create(&server.path_of("configmaps"), &map).await.map(drop)

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use probity_coordinator_api as api;
 use probity_coordinator_node::{Live, Node};
+use probity_error::Error;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::{Command, ProberRecord, RemoveProber};
 use serde_json::Value;
@@ -29,8 +30,13 @@ pub(crate) async fn run(node: Node, labels: BTreeMap<String, String>, stop: Canc
                 continue;
             }
             let error = remove_departed(&node, labels.clone()).await.err();
-            if error.is_some() && error != last_error {
-                tracing::warn!(error, "could not look up the pods of silent probers");
+            if error != last_error
+                && let Some(error) = &error
+            {
+                tracing::warn!(
+                    error = error.to_string(),
+                    "could not look up the pods of silent probers"
+                );
             }
             last_error = error;
         }
@@ -40,7 +46,7 @@ pub(crate) async fn run(node: Node, labels: BTreeMap<String, String>, stop: Canc
     }
 }
 
-async fn remove_departed(node: &Node, labels: BTreeMap<String, String>) -> Result<(), String> {
+async fn remove_departed(node: &Node, labels: BTreeMap<String, String>) -> Result<(), Error> {
     let note = move |silent: &mut Vec<String>,
                      _: &probity_core::State,
                      _: &Live<'_>,

@@ -42,6 +42,10 @@ pub(super) async fn warn(
     if !matches!(answer, Ok((StatusCode::CONFLICT, _)))
         && let Err(error) = answer.and_then(accepted)
     {
-        tracing::warn!(object = text("name"), error, "could not write an Event");
+        tracing::warn!(
+            object = text("name"),
+            error = error.to_string(),
+            "could not write an Event"
+        );
     }
 }

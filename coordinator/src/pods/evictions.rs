@@ -3,6 +3,7 @@
 //! Both use the Eviction API, because only that takes a pod out of its disruption budget in one
 //! step. Only `ignoreBudget` deletes a pod directly.
 
+use probity_error::Error;
 use probity_proto::commands::API_SERVER;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::{FaultSpec, Pod, ProberRecord, Resource};
@@ -55,19 +56,19 @@ pub(super) struct Victim {
 }
 
 impl Victim {
-    pub(super) async fn find(server: &ApiServer, fault: &FaultSpec) -> Result<Victim, String> {
+    pub(super) async fn find(server: &ApiServer, fault: &FaultSpec) -> Result<Victim, Error> {
         let pod = Victim::look_up(server, fault).await?;
         if pod.object.is_null() {
-            return Err(format!("pod {} is gone", pod.selector.without_labels()));
+            return Err(format!("pod {} is gone", pod.selector.without_labels()).into());
         }
         Ok(pod)
     }
 
     /// Like `find`, but the object of a pod that is gone is null.
-    pub(super) async fn look_up(server: &ApiServer, fault: &FaultSpec) -> Result<Victim, String> {
+    pub(super) async fn look_up(server: &ApiServer, fault: &FaultSpec) -> Result<Victim, Error> {
         let selector = PodSelector::parse(fault.params.get("pod").map_or("", String::as_str))?;
         let (Some(namespace), Some(name)) = (&selector.namespace, &selector.name) else {
-            return Err(format!("{selector} does not name one pod"));
+            return Err(format!("{selector} does not name one pod").into());
         };
         let path = path_in(namespace, "pods", name);
         let found = server.read(server.request(Method::GET, &path)).await?;
@@ -112,7 +113,7 @@ impl Victim {
         server: &ApiServer,
         removal: Removal,
         is_dry_run: bool,
-    ) -> Result<(), String> {
+    ) -> Result<(), Error> {
         let options = json!({
             "preconditions": {"uid": self.uid()},
             "gracePeriodSeconds": removal.grace_s,

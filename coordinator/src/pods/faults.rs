@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use probity_coordinator_node::{Live, Node};
 use probity_core::State;
+use probity_error::Error;
 use probity_proto::commands::API_SERVER;
 use probity_proto::units::format_duration;
 use probity_proto::v1::command::Op;
@@ -59,12 +60,16 @@ async fn look(node: &Node, announced: &mut BTreeSet<String>, uids: &mut Uids) {
             Ok(())
         };
         if let Err(error) = done {
-            tracing::warn!(fault = fault.id, error, "could not attend to the pod of a fault");
+            tracing::warn!(
+                fault = fault.id,
+                error = error.to_string(),
+                "could not attend to the pod of a fault"
+            );
         }
     }
 }
 
-async fn announce(fault: &FaultRecord) -> Result<(), String> {
+async fn announce(fault: &FaultRecord) -> Result<(), Error> {
     let server = ApiServer::of_this_pod()?;
     let spec = fault.spec.clone().unwrap_or_default();
     let pod = Victim::find(&server, &spec).await?;
@@ -79,7 +84,7 @@ async fn write_event(server: &ApiServer, pod: &Victim, fault: &FaultRecord, what
     events::warn(server, &pod.object, "FaultInjected", &message, occasion).await;
 }
 
-async fn advance_removal(node: &Node, fault: &FaultRecord, uids: &mut Uids) -> Result<(), String> {
+async fn advance_removal(node: &Node, fault: &FaultRecord, uids: &mut Uids) -> Result<(), Error> {
     if !fault.wanted {
         return report(node, fault, FaultState::Undone, "a removal has nothing to undo").await;
     }
@@ -89,13 +94,13 @@ async fn advance_removal(node: &Node, fault: &FaultRecord, uids: &mut Uids) -> R
     if fault.state() == FaultState::Wanted && is_wanted(node, fault).await {
         match remove(node, fault).await {
             Ok(uid) => _ = uids.insert(fault.id.clone(), uid),
-            Err(why) => report(node, fault, FaultState::Refused, &why).await?,
+            Err(why) => report(node, fault, FaultState::Refused, &why.to_string()).await?,
         }
     }
     Ok(())
 }
 
-async fn watch_removal(node: &Node, fault: &FaultRecord, uids: &mut Uids) -> Result<(), String> {
+async fn watch_removal(node: &Node, fault: &FaultRecord, uids: &mut Uids) -> Result<(), Error> {
     let spec = fault.spec.clone().unwrap_or_default();
     let pod = Victim::look_up(&ApiServer::of_this_pod()?, &spec).await?;
     let uid = uids.entry(fault.id.clone()).or_insert_with(|| pod.uid().to_owned());
@@ -110,7 +115,7 @@ async fn watch_removal(node: &Node, fault: &FaultRecord, uids: &mut Uids) -> Res
 }
 
 /// Returns the uid of the pod.
-async fn remove(node: &Node, fault: &FaultRecord) -> Result<String, String> {
+async fn remove(node: &Node, fault: &FaultRecord) -> Result<String, Error> {
     let server = ApiServer::of_this_pod()?;
     let spec = fault.spec.clone().unwrap_or_default();
     let pod = Victim::find(&server, &spec).await?;
@@ -118,7 +123,7 @@ async fn remove(node: &Node, fault: &FaultRecord) -> Result<String, String> {
     pod.remove(&server, removal, true).await?;
     report(node, fault, FaultState::Active, "").await?;
     if !is_wanted(node, fault).await {
-        return Err("the game day was stopped".to_owned());
+        return Err("the game day was stopped".into());
     }
     pod.remove(&server, removal, false).await?;
     write_event(&server, &pod, fault, &spec.kind).await;
@@ -137,7 +142,7 @@ async fn report(
     fault: &FaultRecord,
     state: FaultState,
     detail: &str,
-) -> Result<(), String> {
+) -> Result<(), Error> {
     let mut detail = detail.to_owned();
     probity_core::bounds::truncate(&mut detail);
     let report = Some(FaultReport {
@@ -150,5 +155,5 @@ async fn report(
     });
     let reports = vec![ProberFaultReport { prober: API_SERVER.to_owned(), report }];
     let command = Node::command(Op::FaultReports(FaultReports { reports }));
-    node.propose(command).await.map(drop).map_err(|e| e.to_string())
+    node.propose(command).await.map(drop).map_err(Error::from_source)
 }

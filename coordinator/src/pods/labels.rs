@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 
 use probity_coordinator_node::{Live, Node};
 use probity_core::State;
+use probity_error::Error;
 use probity_proto::commands::API_SERVER;
 use probity_proto::text::shorten;
 use probity_proto::v1::resource::Spec;
@@ -23,9 +24,9 @@ pub(crate) fn has_api_server() -> bool {
     !matches!(Account::of_this_pod(), Ok(None))
 }
 
-fn connect() -> Result<PresentLabels, String> {
+fn connect() -> Result<PresentLabels, Error> {
     if !has_api_server() {
-        return Err("the coordinator does not run in Kubernetes".to_owned());
+        return Err("the coordinator does not run in Kubernetes".into());
     }
     PresentLabels::new()
 }
@@ -34,7 +35,7 @@ fn connect() -> Result<PresentLabels, String> {
 pub(crate) async fn relabel(
     scenario: &Resource,
     fleet: &[FleetHost],
-) -> Result<Vec<FleetHost>, String> {
+) -> Result<Vec<FleetHost>, Error> {
     let mut fleet = fleet.to_vec();
     let Some(Spec::Scenario(spec)) = &scenario.spec else { return Ok(fleet) };
     for group in spec.targets.iter().flat_map(|group| &group.pods) {
@@ -82,7 +83,7 @@ pub(crate) async fn confirm(
     node: &Node,
     plan: &mut GameDayPlan,
     fleet: &[FleetHost],
-    error: Option<String>,
+    error: Option<Error>,
 ) {
     let chosen_pods = take_chosen(plan, fleet);
     if chosen_pods.is_empty() {
@@ -97,7 +98,7 @@ pub(crate) async fn confirm(
             plan.unconfirmed_labels = unknown.unwrap_or_default();
             plan.abort_if.push(Condition { chosen_pods, ..Condition::default() });
         }
-        Err(error) => plan.unconfirmed_labels = error,
+        Err(error) => plan.unconfirmed_labels = error.to_string(),
     }
 }
 
@@ -157,14 +158,14 @@ impl Guard {
     }
 
     /// Whether the game day must stop, and why.
-    pub(crate) async fn ask(&self, node: &Node) -> Result<PromqlAnswer, String> {
+    pub(crate) async fn ask(&self, node: &Node) -> Result<PromqlAnswer, Error> {
         let Checked { relabelled, .. } = self.clone().check(node).await?;
         let value =
             shorten(relabelled.as_deref().unwrap_or(""), probity_core::bounds::NAME_BYTES_MAX);
         Ok(PromqlAnswer { holds: relabelled.is_some(), value })
     }
 
-    async fn check(self, node: &Node) -> Result<Checked, String> {
+    async fn check(self, node: &Node) -> Result<Checked, Error> {
         let look = move |state: &State, live: &Live<'_>| {
             let open = self.0.into_iter().filter(|(fault, _)| !is_over(state, fault));
             let with_pods = |(fault, wanted): (PlannedFault, PodSelector)| {
@@ -172,7 +173,7 @@ impl Guard {
             };
             open.filter_map(with_pods).collect::<Vec<_>>()
         };
-        let faults = node.query(look).await.map_err(|e| e.to_string())?;
+        let faults = node.query(look).await.map_err(Error::from_source)?;
         let mut present = connect()?;
         let mut checked = Checked::default();
         for (pods, wanted) in faults {

@@ -18,8 +18,8 @@ const PAGES_MAX: usize = 50;
 pub(crate) enum ListError {
     #[error("the coordinator does not run in Kubernetes")]
     Outside,
-    #[error("{0}")]
-    Request(String),
+    #[error(transparent)]
+    Request(probity_error::Error),
     #[error("Kubernetes returned an invalid list: {0}")]
     Invalid(#[from] serde_json::Error),
     #[error("there are more than {} objects", ITEMS_PER_PAGE * PAGES_MAX)]

@@ -10,6 +10,7 @@ use probity_coordinator_node::{Live, Node};
 use probity_core::State;
 use probity_core::alerting::words::warning::{advice, problem};
 use probity_core::restore::INDEX_JUMP;
+use probity_error::Error;
 use probity_proto::times::LocalTime;
 use probity_proto::v1::{MemberWarning, WarningKind};
 use probity_proto::{ResourceKind, key};
@@ -33,20 +34,23 @@ pub(crate) fn watch(node: Node, name: String, stop: CancellationToken) -> impl F
             match compare(&node, &name).await {
                 Ok(true) => return node.warnings().set(WarningKind::StateLost, "", None),
                 Ok(false) => {}
-                Err(error) => tracing::warn!(error, "could not compare the id of the cluster"),
+                Err(error) => tracing::warn!(
+                    error = error.to_string(),
+                    "could not compare the id of the cluster"
+                ),
             }
         }
     }
 }
 
 /// Returns whether the ConfigMap now has the id of this cluster.
-async fn compare(node: &Node, name: &str) -> Result<bool, String> {
+async fn compare(node: &Node, name: &str) -> Result<bool, Error> {
     let look = |state: &State, live: &Live<'_>| {
         let mut routes = state.resources.prefix(&key::prefix(&[ResourceKind::Route.name()]));
         let can_page = routes.any(|route| route.created_at_us + ROUTES_RETURN_US < live.now_us);
         (state.meta().cluster_id.clone(), can_page)
     };
-    let (id, urgent) = node.query(look).await.map_err(|e| e.to_string())?;
+    let (id, urgent) = node.query(look).await.map_err(Error::from_source)?;
     if id.is_empty() {
         return Ok(false);
     }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use probity_error::Error;
 use probity_proto::v1::Pod;
 use probity_scenario::host::PodSelector;
 use reqwest::Method;
@@ -43,7 +44,7 @@ pub(super) struct PresentLabels {
 }
 
 impl PresentLabels {
-    pub(super) fn new() -> Result<PresentLabels, String> {
+    pub(super) fn new() -> Result<PresentLabels, Error> {
         let server = ApiServer::of_this_pod()?;
         Ok(PresentLabels { server, fields: "", asked: Vec::new(), pods: BTreeMap::new() })
     }
@@ -53,7 +54,7 @@ impl PresentLabels {
         &mut self,
         selector: &PodSelector,
         others: &[Pod],
-    ) -> Result<(), String> {
+    ) -> Result<(), Error> {
         let labels = selector.labels.iter().filter(|(name, _)| !name.starts_with(OF_RUNTIME));
         let labels: Vec<String> = labels.map(|(name, value)| format!("{name}={value}")).collect();
         let mut list = format!(
@@ -82,12 +83,12 @@ impl PresentLabels {
     }
 
     /// Returns null if the object does not exist, or was read before.
-    async fn get(&mut self, path: String, accept: &str) -> Result<Value, String> {
+    async fn get(&mut self, path: String, accept: &str) -> Result<Value, Error> {
         if self.asked.contains(&path) {
             return Ok(Value::Null);
         }
         if self.asked.len() >= REQUESTS_MAX {
-            return Err(format!("the pods need more than {REQUESTS_MAX} requests"));
+            return Err(format!("the pods need more than {REQUESTS_MAX} requests").into());
         }
         let request = self.server.request(Method::GET, &path).header("accept", accept);
         self.asked.push(path);

@@ -7,6 +7,7 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use probity_core::{State, assign};
+use probity_error::Error;
 use probity_proto::key;
 use probity_resources::kubernetes_secret;
 use probity_rpc::kept_secrets::{NoValue, Reading, Source};
@@ -31,11 +32,12 @@ impl Source for TeamSecrets {
         let Some((secret, key)) = kubernetes_secret(name) else {
             return Err(NoValue::Refused("expected SECRET/KEY".to_owned()));
         };
-        let server = ApiServer::of_this_pod().map_err(NoValue::Unavailable)?;
+        let unavailable = |error: Error| NoValue::Unavailable(error.to_string());
+        let server = ApiServer::of_this_pod().map_err(unavailable)?;
         let request = server.request(Method::GET, &path_in(namespace, "secrets", secret));
-        let (status, object) = server.send(request).await.map_err(NoValue::Unavailable)?;
+        let (status, object) = server.send(request).await.map_err(unavailable)?;
         let found = match status {
-            StatusCode::OK => value_of(&object, key),
+            StatusCode::OK => value_of(&object, key).map_err(|error| error.to_string()),
             StatusCode::NOT_FOUND => Err(format!("namespace {namespace} has no such Secret")),
             StatusCode::FORBIDDEN => {
                 Err(format!("bind a Role with `get` on this Secret to {}", server.account_name()))
@@ -46,13 +48,15 @@ impl Source for TeamSecrets {
     }
 }
 
-fn value_of(secret: &Value, key: &str) -> Result<String, String> {
+fn value_of(secret: &Value, key: &str) -> Result<String, Error> {
     let encoded = secret["data"][key].as_str().ok_or("the Secret has no such key")?;
     let bytes = STANDARD.decode(encoded).map_err(|_| "its value is not base64")?;
     if bytes.len() > VALUE_BYTES_MAX {
-        return Err(format!("its value is too long: expected at most {VALUE_BYTES_MAX} bytes"));
+        return Err(
+            format!("its value is too long: expected at most {VALUE_BYTES_MAX} bytes").into()
+        );
     }
-    probity_input::text::decode(bytes).map_err(|e| e.to_string())
+    probity_input::text::decode(bytes).map_err(Error::from_source)
 }
 
 /// Whether a prober runs a check of `namespace` that names a secret. So no prober gets the secret

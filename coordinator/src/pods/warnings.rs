@@ -97,7 +97,9 @@ pub(crate) fn watch(node: Node, config: KubernetesConfig) -> impl Future<Output 
                     examine_nodes(&server, &config, &pods),
                     examine_operator(&server, &config)
                 ),
-                Err(error) => (Finding::Unknown(error.clone()), Finding::Unknown(error)),
+                Err(error) => {
+                    (Finding::Unknown(error.to_string()), Finding::Unknown(error.to_string()))
+                }
             };
             shared_node.update(node.warnings(), of_nodes, Instant::now());
             operator_down.update(node.warnings(), of_operator, Instant::now());
@@ -113,7 +115,7 @@ async fn examine_nodes(server: &ApiServer, config: &KubernetesConfig, pods: &Pod
     for name in &pods.members {
         let pod = match server.get("pods", name).await {
             Ok(pod) => pod.unwrap_or_default(),
-            Err(error) => return Finding::Unknown(error),
+            Err(error) => return Finding::Unknown(error.to_string()),
         };
         member_nodes.push(pod["spec"]["nodeName"].as_str().unwrap_or_default().to_owned());
     }
@@ -145,7 +147,7 @@ async fn examine_operator(server: &ApiServer, config: &KubernetesConfig) -> Find
             Finding::Problem(format!("kubectl -n {namespace} describe deployment {name}"))
         }
         Ok(_) => Finding::Fine,
-        Err(error) => Finding::Unknown(error),
+        Err(error) => Finding::Unknown(error.to_string()),
     }
 }
 

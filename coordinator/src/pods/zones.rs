@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use probity_coordinator_node::Node;
+use probity_error::Error;
 use probity_proto::v1::ProberHello;
 use reqwest::Method;
 
@@ -28,14 +29,18 @@ pub(crate) async fn add(node: &Node, config: &KubernetesConfig, hello: &mut Prob
     let zone = match known.and_then(|mut labels| labels.remove("zone")) {
         Some(zone) => Some(zone),
         None => read_zone(host).await.unwrap_or_else(|error| {
-            tracing::warn!(prober = hello.name, error, "could not read the zone of a node");
+            tracing::warn!(
+                prober = hello.name,
+                error = error.to_string(),
+                "could not read the zone of a node"
+            );
             None
         }),
     };
     hello.labels.extend(zone.map(|zone| ("zone".to_owned(), zone)));
 }
 
-async fn read_zone(host: &str) -> Result<Option<String>, String> {
+async fn read_zone(host: &str) -> Result<Option<String>, Error> {
     let server = ApiServer::of_this_pod()?;
     let request = server.request(Method::GET, &format!("/api/v1/nodes/{}", encode(host)));
     let found = server.read(request.timeout(TIMEOUT)).await?.unwrap_or_default();

@@ -120,6 +120,7 @@ impl Tokens {
         };
         for (_, check, namespace, secret) in wanted {
             let token = self.secrets.read_for(&secret, &namespace, &Destinations::default()).await;
+            let token = token.map_err(|error| error.to_string());
             if let Err(problem) = token.and_then(|token| table.add(&check, &secret, &token)) {
                 table.problems.insert(check, problem);
             }

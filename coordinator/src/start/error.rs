@@ -87,7 +87,7 @@ pub enum StartError {
     Tls(#[from] TlsError),
     /// The client for requests to other systems cannot be created.
     #[error("cannot make the HTTP client: {0}")]
-    Client(String),
+    Client(probity_error::Error),
     /// The cluster could not be formed at the start (`auto_init`).
     #[error("cannot form the cluster: {0}")]
     Form(String),

@@ -13,6 +13,7 @@ use probity_coordinator_node::disk::{DataFiles, SyncTimes, create_store};
 use probity_coordinator_node::format::{self, STATE_FILE};
 use probity_coordinator_node::{Node, Peers, trial_file};
 use probity_core::COMMAND_VERSION;
+use probity_error::Error;
 use probity_proto::v1::*;
 use probity_replica::{Config, Fatal, Medium, OpenError, Replica};
 use probity_rpc::access::Role;
@@ -235,7 +236,7 @@ struct Common {
 }
 
 impl Common {
-    async fn new(config: &CoordinatorConfig) -> Result<Common, String> {
+    async fn new(config: &CoordinatorConfig) -> Result<Common, Error> {
         let secrets = config.secrets();
         let mut egress = Egress::from(Policy(config.address_policy));
         if let Some(own) = &config.proxy {

@@ -142,7 +142,7 @@ async fn log_in(
             (store_session(&stored), Json(json!({}))).into_response()
         }
         Ok(_) => refuse(&request, "a token is required"),
-        Err(why) => refuse(&request, &why),
+        Err(why) => refuse(&request, &why.to_string()),
     }
 }
 
@@ -208,7 +208,7 @@ async fn finish(
         }
         Some(provider) => match provider.redeem(&attempt, &step.code, &shared.secrets).await {
             Ok(user) => shared.gate.choose_credential(user).await.map_err(|why| why.to_string()),
-            Err(why) => Err(why),
+            Err(why) => Err(why.to_string()),
         },
     };
     match token {

@@ -187,7 +187,8 @@ async fn admit(
         Ok(Some(actor)) => actor,
         refused => {
             let address = request.uri().to_string();
-            return login::ask(&shared, request.headers(), &address, refused.err().as_deref());
+            let why = refused.err().map(|error| error.to_string());
+            return login::ask(&shared, request.headers(), &address, why.as_deref());
         }
     };
     let caller = outside_pages(actor.clone());

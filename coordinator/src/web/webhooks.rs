@@ -22,6 +22,7 @@ use probity_coordinator_node::dates;
 use probity_coordinator_node::{Live, Node};
 use probity_core::alerting::outbox::name_at_pager;
 use probity_core::resource_key;
+use probity_error::Error;
 use probity_proto::ResourceKind;
 use probity_proto::secret_uses::Destinations;
 use probity_proto::v1::receiver_spec::Receiver;
@@ -73,7 +74,7 @@ impl Webhooks {
         &self,
         namespace: &str,
         name: &str,
-    ) -> Result<Option<(Receiver, String)>, String> {
+    ) -> Result<Option<(Receiver, String)>, Error> {
         let key = resource_key(ResourceKind::Receiver.name(), namespace, name);
         let look = move |state: &probity_core::State, _: &Live<'_>| {
             let Some(Spec::Receiver(spec)) = &state.resources.get(&key)?.spec else { return None };
@@ -81,12 +82,14 @@ impl Webhooks {
             let secret = kind(receiver).inbound()?.secret();
             (!secret.is_empty()).then(|| (receiver.clone(), secret.to_owned()))
         };
-        let found = self.node.query(look).await.map_err(|e| e.to_string())?;
+        let found = self.node.query(look).await.map_err(Error::from_source)?;
         let Some((receiver, name)) = found else { return Ok(None) };
         let secret =
             self.endpoints.secrets.read_for(&name, namespace, &Destinations::default()).await?;
         if secret.chars().count() < SECRET_CHARS_MIN {
-            return Err(format!("secret {name:?} has fewer than {SECRET_CHARS_MIN} characters"));
+            return Err(
+                format!("secret {name:?} has fewer than {SECRET_CHARS_MIN} characters").into()
+            );
         }
         Ok(Some((receiver, secret)))
     }
@@ -98,7 +101,7 @@ impl Webhooks {
         (namespace, receiver): (&str, &str),
         inbound: &dyn Inbound,
         about: About<'_>,
-    ) -> Result<BTreeSet<String>, String> {
+    ) -> Result<BTreeSet<String>, Error> {
         let keys = match about {
             About::Key(key) => vec![key],
             About::Listed { address, keys } => {
@@ -120,7 +123,7 @@ impl Webhooks {
             let rows = state.outbox.prefix(&prefix).filter(|row| row.receiver == receiver);
             rows.filter(is_meant).map(name_at_pager).collect()
         };
-        self.node.query(look).await.map_err(|e| e.to_string())
+        self.node.query(look).await.map_err(Error::from_source)
     }
 
     /// Commits the event, here or at the leader.
@@ -159,7 +162,7 @@ async fn receive(
         // An unknown receiver looks like a wrong signature, so that callers cannot guess names.
         Ok(None) => return unauthenticated(),
         Ok(Some(found)) => found,
-        Err(error) => return failed(error),
+        Err(error) => return failed(error.to_string()),
     };
     let Some(inbound) = kind(&spec).inbound().filter(|i| i.is_authentic(&headers, &body, &secret))
     else {
@@ -177,7 +180,7 @@ async fn receive(
     };
     let episodes = match webhooks.episodes((&namespace, &receiver), inbound, about).await {
         Ok(episodes) => episodes,
-        Err(error) => return failed(error),
+        Err(error) => return failed(error.to_string()),
     };
     let at_us = dates::log_us(at_us);
     let mut answer = "ignored: not an alert of Probity\n";

@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::resource::{Resource, setrlimit};
+use probity_error::{Context, Error};
 
 use crate::config::Isolation;
 use crate::helper::{self, CellPlan, Role};
@@ -124,12 +125,11 @@ fn carry_out(run: &Run, plan: &CellPlan) -> io::Result<Result<Report, Miss>> {
             create_folder(run).and_then(|()| journey::run(run, journey, address, plan))
         }
     };
-    Ok(outcome.map_err(Miss::Broken))
+    Ok(outcome.map_err(|error| Miss::Broken(error.to_string())))
 }
 
-fn create_folder(run: &Run) -> Result<(), String> {
-    fs::create_dir_all(&run.folder)
-        .map_err(|error| format!("cannot create {}: {error}", run.folder.display()))
+fn create_folder(run: &Run) -> Result<(), Error> {
+    fs::create_dir_all(&run.folder).context(format_args!("cannot create {}", run.folder.display()))
 }
 
 fn send_start(mut client: &UnixStream, proxy: Option<TcpListener>) -> io::Result<()> {
@@ -153,7 +153,7 @@ fn run_command(
     program: &Path,
     arguments: &[String],
     is_nagios: bool,
-) -> Result<Report, String> {
+) -> Result<Report, Error> {
     let start = Instant::now();
     let mut process = Process::start(run, run.command(program).args(arguments))?;
     let end = process.wait_until(start + run.job.timeout);

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path, PathBuf};
 
+use probity_error::Error;
 use probity_input::tree::{self, Remaining};
 use serde::{Deserialize, Serialize};
 
@@ -153,12 +154,12 @@ type ValidationError = (String, String);
 
 impl RunnerConfig {
     /// Reads a file. An error names the line and the column.
-    pub fn load(path: &Path) -> Result<RunnerConfig, String> {
+    pub fn load(path: &Path) -> Result<RunnerConfig, Error> {
         let unreadable = |error| format!("cannot read {}: {error}", path.display());
         let text = probity_input::text::read_file(path, FILE_BYTES_MAX).map_err(unreadable)?;
         let file = std::path::absolute(path).map_err(unreadable)?;
         RunnerConfig::parse(&text, file.parent().unwrap_or(&file))
-            .map_err(|error| format!("{}:{error}", path.display()))
+            .map_err(|error| Error::new(format!("{}:{error}", path.display()), error))
     }
 
     /// Relative paths count from `base`.

@@ -5,12 +5,13 @@ use std::process::{Command, Stdio};
 
 use nix::sys::stat::{Mode, umask};
 use nix::unistd::geteuid;
+use probity_error::{Context, Error};
 
 use crate::tools::{self, PACKAGES, find_chromium, find_program};
 
 /// Installs into `dir`, or into the usual folder. Calls `announce` before each command that it
 /// runs. Returns the folder and the browser.
-pub fn install(dir: Option<PathBuf>, announce: fn(&str)) -> Result<(PathBuf, PathBuf), String> {
+pub fn install(dir: Option<PathBuf>, announce: fn(&str)) -> Result<(PathBuf, PathBuf), Error> {
     let is_root = geteuid().is_root();
     let usual = if is_root { Some(tools::SYSTEM_DIR.into()) } else { tools::user_dir() };
     let dir = dir.or(usual).ok_or("HOME is not set: choose a folder with --dir")?;
@@ -18,7 +19,7 @@ pub fn install(dir: Option<PathBuf>, announce: fn(&str)) -> Result<(PathBuf, Pat
     umask(Mode::from_bits_truncate(0o022));
     let dir = std::fs::create_dir_all(&dir)
         .and_then(|()| dir.canonicalize())
-        .map_err(|error| format!("cannot create {}: {error}", dir.display()))?;
+        .context(format_args!("cannot create {}", dir.display()))?;
     let has_apt = is_root && find_program("apt-get").is_ok();
 
     if has_apt && find_program("npm").is_err() {
@@ -47,7 +48,7 @@ pub fn install(dir: Option<PathBuf>, announce: fn(&str)) -> Result<(PathBuf, Pat
 }
 
 /// Installs a package, if this distribution has it.
-fn install_with_apt(package: &str, announce: fn(&str)) -> Result<(), String> {
+fn install_with_apt(package: &str, announce: fn(&str)) -> Result<(), Error> {
     run(Command::new("apt-get").args(["update", "-qq"]), announce)?;
     let known = Command::new("apt-cache").args(["show", package]).output();
     if !known.is_ok_and(|output| output.status.success()) {
@@ -58,13 +59,13 @@ fn install_with_apt(package: &str, announce: fn(&str)) -> Result<(), String> {
     run(apt.env("DEBIAN_FRONTEND", "noninteractive"), announce)
 }
 
-fn run(command: &mut Command, announce: fn(&str)) -> Result<(), String> {
+fn run(command: &mut Command, announce: fn(&str)) -> Result<(), Error> {
     let words = std::iter::once(command.get_program()).chain(command.get_args());
     let line = words.map(|word| word.to_string_lossy()).collect::<Vec<_>>().join(" ");
     announce(&line);
     match command.stdin(Stdio::null()).status() {
         Ok(status) if status.success() => Ok(()),
-        Ok(status) => Err(format!("`{line}` has failed ({status})")),
-        Err(error) => Err(format!("cannot start {:?}: {error}", command.get_program())),
+        Ok(status) => Err(format!("`{line}` has failed ({status})").into()),
+        Err(error) => Err(format!("cannot start {:?}: {error}", command.get_program()).into()),
     }
 }

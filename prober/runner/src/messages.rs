@@ -119,6 +119,8 @@ impl fmt::Display for Miss {
     }
 }
 
+impl std::error::Error for Miss {}
+
 /// What happened in a run.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum Report {

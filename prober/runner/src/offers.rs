@@ -5,6 +5,7 @@ use std::hash::{Hash, Hasher};
 use std::io::{self, Read};
 use std::path::Path;
 
+use probity_error::{Context, Error};
 use siphasher::sip::SipHasher13;
 
 use crate::config::{Access, CommandEntry, Format, JourneyEntry, RunnerConfig};
@@ -33,17 +34,17 @@ pub(crate) fn survey(config: &RunnerConfig, isolation: String) -> Offers {
     }
 }
 
-fn offer(entry: Access, hash: Result<u64, String>) -> Offer {
+fn offer(entry: Access, hash: Result<u64, Error>) -> Offer {
     Offer {
         name: entry.name.to_owned(),
         namespaces: entry.namespaces.to_vec(),
         digest: hash.as_ref().map(|hash| format!("{:08x}", hash >> 32)).unwrap_or_default(),
-        obstacle: hash.err(),
+        obstacle: hash.err().map(|error| error.to_string()),
     }
 }
 
 /// Covers a script, but not a compiled program, which differs between kinds of processors.
-fn hash_command(entry: &CommandEntry) -> Result<u64, String> {
+fn hash_command(entry: &CommandEntry) -> Result<u64, Error> {
     let mut hasher = SipHasher13::new();
     let program = find_program(&entry.run[0])?;
     (program.file_name(), &entry.run[1..], &entry.format).hash(&mut hasher);
@@ -57,14 +58,16 @@ fn hash_command(entry: &CommandEntry) -> Result<u64, String> {
 }
 
 /// Leaves out the ignored files, which differ between hosts.
-fn hash_project(project: &JourneyEntry) -> Result<u64, String> {
+fn hash_project(project: &JourneyEntry) -> Result<u64, Error> {
     let mut hasher = SipHasher13::new();
     let dir = &project.dir;
-    let listing = Listing::tracked(dir, &project.exclude).map_err(|error| error.to_string())?;
+    let listing = Listing::tracked(dir, &project.exclude).map_err(Error::from_source)?;
     if let Some(config) = &project.config {
         if !dir.join(config).is_file() {
             let file = dir.join(config);
-            return Err(format!("{} is missing: correct `config` in runner.yaml", file.display()));
+            return Err(
+                format!("{} is missing: correct `config` in runner.yaml", file.display()).into()
+            );
         }
         config.hash(&mut hasher);
     }
@@ -72,7 +75,7 @@ fn hash_project(project: &JourneyEntry) -> Result<u64, String> {
         if entry == Entry::File {
             let file = dir.join(&path);
             let data = read_start(&file, HASHED_BYTES_MAX)
-                .map_err(|error| format!("cannot read {}: {error}", file.display()))?;
+                .context(format_args!("cannot read {}", file.display()))?;
             (path.to_string_lossy(), data).hash(&mut hasher);
         }
     }

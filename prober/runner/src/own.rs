@@ -5,6 +5,7 @@
 
 use std::path::{Path, PathBuf};
 
+use probity_error::Error;
 use tokio::task::JoinHandle;
 
 use crate::config::RunnerConfig;
@@ -19,7 +20,7 @@ pub struct OwnRunner {
 
 impl OwnRunner {
     /// Starts a runner with this `runner.yaml`.
-    pub async fn start(config_file: &Path) -> Result<OwnRunner, String> {
+    pub async fn start(config_file: &Path) -> Result<OwnRunner, Error> {
         let runner = Runner::bind_privately(RunnerConfig::load(config_file)?).await?;
         Ok(OwnRunner { socket: runner.socket().to_owned(), server: tokio::spawn(runner.serve()) })
     }

@@ -17,6 +17,7 @@ use nix::poll::{PollFd, PollFlags, poll};
 use nix::sys::signal::{Signal, kill, killpg};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{Pid, getpid};
+use probity_error::{Context, Error};
 
 use crate::job::{Job, Task};
 use crate::messages::End;
@@ -57,9 +58,9 @@ pub(crate) struct Process<'c> {
 }
 
 impl<'c> Process<'c> {
-    pub(crate) fn start(run: &'c Run, command: &mut Command) -> Result<Process<'c>, String> {
+    pub(crate) fn start(run: &'c Run, command: &mut Command) -> Result<Process<'c>, Error> {
         Process::spawn(run, command)
-            .map_err(|error| format!("cannot start {:?}: {error}", command.get_program()))
+            .context(format_args!("cannot start {:?}", command.get_program()))
     }
 
     fn spawn(run: &'c Run, command: &mut Command) -> io::Result<Process<'c>> {
@@ -71,7 +72,7 @@ impl<'c> Process<'c> {
     }
 
     /// Returns `None` if the program still runs at that time.
-    pub(crate) fn wait_until(&mut self, time: Instant) -> Result<Option<End>, String> {
+    pub(crate) fn wait_until(&mut self, time: Instant) -> Result<Option<End>, Error> {
         loop {
             if let Ok(Some(status)) = self.child.try_wait() {
                 return Ok(status.code().map(End::Exit).or(status.signal().map(End::Signal)));
@@ -89,15 +90,15 @@ impl<'c> Process<'c> {
         }
     }
 
-    fn wait_for_news(&self, time_max: Duration) -> Result<(), String> {
+    fn wait_for_news(&self, time_max: Duration) -> Result<(), Error> {
         let sockets = [self.run.client.as_fd(), self.run.control.as_fd()];
         let pipes = self.outputs.iter().flat_map(|output| &output.pipe).map(AsFd::as_fd);
         let all = sockets.into_iter().chain(pipes).chain(self.exit.as_ref().map(AsFd::as_fd));
         let mut watched: Vec<_> = all.map(|fd| PollFd::new(fd, PollFlags::POLLIN)).collect();
         let wait_ms = if self.exit.is_some() { time_max.as_millis() as u16 + 1 } else { 5 };
-        poll(&mut watched, wait_ms).map_err(|error| format!("cannot watch the run: {error}"))?;
+        poll(&mut watched, wait_ms).context("cannot watch the run")?;
         if watched[..sockets.len()].iter().any(|socket| socket.any() != Some(false)) {
-            return Err("the runner has stopped during the run: see its log".to_owned());
+            return Err("the runner has stopped during the run: see its log".into());
         }
         Ok(())
     }

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use probity_error::{Context, Error};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::Mutex;
@@ -46,30 +47,30 @@ struct Shared {
 impl Runner {
     /// Listens on the socket of the configuration. The program must call
     /// [`run_if_helper`](crate::run_if_helper) when it starts.
-    pub async fn bind(config: RunnerConfig) -> Result<Runner, String> {
+    pub async fn bind(config: RunnerConfig) -> Result<Runner, Error> {
         system::hide_memory();
         let socket = config.socket.clone().unwrap_or_else(|| DEFAULT_SOCKET.into());
         Runner::new(config, Some(socket)).await
     }
 
     /// Listens on a private socket instead, for the person who started this process.
-    pub async fn bind_privately(config: RunnerConfig) -> Result<Runner, String> {
+    pub async fn bind_privately(config: RunnerConfig) -> Result<Runner, Error> {
         Runner::new(config, None).await
     }
 
-    async fn new(config: RunnerConfig, public: Option<PathBuf>) -> Result<Runner, String> {
+    async fn new(config: RunnerConfig, public: Option<PathBuf>) -> Result<Runner, Error> {
         let folder = Folder::create().map_err(|error| {
             format!("cannot create a folder in {:?} (TMPDIR): {error}", std::env::temp_dir())
         })?;
         let path = public.clone().unwrap_or_else(|| folder.path.join("socket"));
         let socket = Socket::bind(&path)
             .await
-            .map_err(|error| format!("cannot listen on {}: {error}", path.display()))?;
+            .context(format_args!("cannot listen on {}", path.display()))?;
         let is_own = public.is_none();
         let pool = Pool::new(folder, public).await;
         let shared = Shared {
             is_own,
-            pool: pool.map_err(|error| format!("cannot start a process for runs: {error}"))?,
+            pool: pool.context("cannot start a process for runs")?,
             commands: Queue::new(config.limits.commands),
             journeys: Queue::new(config.limits.journeys),
             config: Arc::new(config),

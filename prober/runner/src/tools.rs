@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use nix::unistd::{AccessFlags, access};
+use probity_error::Error;
 use serde::{Deserialize, Serialize};
 
 use crate::config::RunnerConfig;
@@ -88,14 +89,15 @@ pub(crate) fn find_program(name: impl AsRef<Path>) -> Result<PathBuf, String> {
     })
 }
 
-pub(crate) fn check_node_version(node: &Path) -> Result<(), String> {
+pub(crate) fn check_node_version(node: &Path) -> Result<(), Error> {
     let advice = format!("install Node.js {NODE_VERSION_MIN} or newer");
     let output = Command::new(node).arg("--version").output();
-    let output = output.map_err(|error| format!("cannot start {node:?}: {error}; {advice}"))?;
+    let output = output
+        .map_err(|error| Error::new(format!("cannot start {node:?}: {error}; {advice}"), error))?;
     let version = String::from_utf8_lossy(&output.stdout);
     let major = version.trim_start_matches('v').split('.').next().and_then(|n| n.parse().ok());
     if major < Some(NODE_VERSION_MIN) {
-        return Err(format!("{node:?} has the version {:?}: {advice}", version.trim()));
+        return Err(format!("{node:?} has the version {:?}: {advice}", version.trim()).into());
     }
     Ok(())
 }

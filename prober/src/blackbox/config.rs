@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
+use probity_error::{Context, Error};
 use probity_resources::blackbox::{Config, Prober, parse};
 use probity_resources::{Problem, SourceFile};
 
@@ -25,21 +26,21 @@ pub(super) struct Loaded {
 }
 
 /// Reads a configuration file. The error has one line per problem.
-pub fn load(path: &Path) -> Result<Config, String> {
+pub fn load(path: &Path) -> Result<Config, Error> {
     Loaded::read(path).map(|loaded| loaded.config)
 }
 
-pub(super) fn read_text(path: &Path) -> Result<String, String> {
+pub(super) fn read_text(path: &Path) -> Result<String, Error> {
     probity_input::text::read_file(path, CONFIG_BYTES_MAX)
-        .map_err(|e| format!("cannot read {}: {e}", path.display()))
+        .context(format_args!("cannot read {}", path.display()))
 }
 
 impl Loaded {
-    pub(super) fn read(path: &Path) -> Result<Loaded, String> {
+    pub(super) fn read(path: &Path) -> Result<Loaded, Error> {
         let file = SourceFile { name: path.display().to_string(), text: read_text(path)? };
         Loaded::of(file).map_err(|problems| {
             let lines: Vec<String> = problems.iter().map(Problem::to_string).collect();
-            lines.join("\n")
+            lines.join("\n").into()
         })
     }
 

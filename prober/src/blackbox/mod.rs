@@ -26,6 +26,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, RwLock};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use probity_error::Error;
 use probity_proto::v1::Reason;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Semaphore;
@@ -99,7 +100,7 @@ fn now_s() -> f64 {
 
 impl Exporter {
     /// Creates an exporter and reads its configuration.
-    pub fn new(options: Options, context: Arc<ProbeContext>) -> Result<Exporter, String> {
+    pub fn new(options: Options, context: Arc<ProbeContext>) -> Result<Exporter, Error> {
         let config = Loaded::read(&options.config_file)?;
         config.log_problems();
         Ok(Exporter {
@@ -114,7 +115,7 @@ impl Exporter {
     }
 
     /// Reads the configuration again. If it has a problem, the old one stays active.
-    pub fn reload(&self) -> Result<(), String> {
+    pub fn reload(&self) -> Result<(), Error> {
         let loaded = Loaded::read(&self.options.config_file);
         if let Ok(mut reloaded) = self.reloaded.lock() {
             reloaded.successful = loaded.is_ok();

@@ -4,6 +4,7 @@
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
+use probity_error::Error;
 use probity_proto::v1::check_kind::Kind;
 use probity_proto::v1::*;
 use probity_resources::BODY_BYTES_DEFAULT;
@@ -37,7 +38,7 @@ pub(super) struct ProbeRequest<'a> {
 pub(super) async fn build_check(
     secrets: &Secrets,
     asked: &ProbeRequest<'_>,
-) -> Result<CheckSpec, String> {
+) -> Result<CheckSpec, Error> {
     let (kind, ip, source) = match &asked.module.prober {
         Prober::Http(module) => (Kind::Http(http(secrets, module, asked).await?), module.ip, ""),
         Prober::Tcp(module) => {
@@ -103,33 +104,34 @@ fn family(ip: Ip) -> AddressFamily {
 }
 
 /// Reads a secret. The error names its file, never its content.
-async fn read_secret(secret: &Secret) -> Result<String, String> {
+async fn read_secret(secret: &Secret) -> Result<String, Error> {
     match secret {
         Secret::Given(value) => Ok(value.clone()),
         Secret::File(path) => probity_input::text::decode(read_file(path).await?)
-            .map_err(|_| format!("cannot read {path:?}: it is not valid UTF-8")),
+            .map_err(|e| Error::new(format!("cannot read {path:?}: it is not valid UTF-8"), e)),
     }
 }
 
 /// Reads a secret that may be missing, without the white space around it.
-async fn read_trimmed(secret: Option<&Secret>) -> Result<String, String> {
+async fn read_trimmed(secret: Option<&Secret>) -> Result<String, Error> {
     let Some(secret) = secret else { return Ok(String::new()) };
     Ok(read_secret(secret).await?.trim().to_owned())
 }
 
-async fn read_file(path: &str) -> Result<Vec<u8>, String> {
-    let unreadable = |e: std::io::Error| format!("cannot read {path:?}: {}", e.kind());
+async fn read_file(path: &str) -> Result<Vec<u8>, Error> {
+    let unreadable =
+        |e: std::io::Error| Error::new(format!("cannot read {path:?}: {}", e.kind()), e);
     let file = tokio::fs::File::open(path).await.map_err(unreadable)?;
     let mut bytes = Vec::new();
     file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes).await.map_err(unreadable)?;
     if bytes.len() as u64 > FILE_BYTES_MAX {
-        return Err(format!("cannot read {path:?}: it has more than {FILE_BYTES_MAX} bytes"));
+        return Err(format!("cannot read {path:?}: it has more than {FILE_BYTES_MAX} bytes").into());
     }
     Ok(bytes)
 }
 
 /// The body of a module's request.
-pub(super) async fn body(module: &Http) -> Result<Bytes, String> {
+pub(super) async fn body(module: &Http) -> Result<Bytes, Error> {
     Ok(match &module.body {
         Some(Body::Given(bytes)) => Bytes::copy_from_slice(bytes),
         Some(Body::File(path)) => read_file(path).await?.into(),
@@ -138,7 +140,7 @@ pub(super) async fn body(module: &Http) -> Result<Bytes, String> {
 }
 
 /// The TLS options for the server of OAuth tokens. Its default authority is that of the module.
-pub(super) async fn token_tls(secrets: &Secrets, module: &Http) -> Result<TlsOptions, String> {
+pub(super) async fn token_tls(secrets: &Secrets, module: &Http) -> Result<TlsOptions, Error> {
     let Some(Authorization::OAuth2(oauth2)) = &module.authorization else {
         return Ok(TlsOptions::default());
     };
@@ -148,14 +150,14 @@ pub(super) async fn token_tls(secrets: &Secrets, module: &Http) -> Result<TlsOpt
 
 /// Gives a secret of the module a temporary name, by which a run can read it. Returns an empty name
 /// if there is no secret.
-async fn lend_secret(secrets: &Secrets, secret: Option<&Secret>) -> Result<String, String> {
+async fn lend_secret(secrets: &Secrets, secret: Option<&Secret>) -> Result<String, Error> {
     match secret {
         Some(secret) => Ok(secrets.store_temporarily(read_secret(secret).await?.trim())),
         None => Ok(String::new()),
     }
 }
 
-async fn tls(secrets: &Secrets, tls: &Tls, server_name: &str) -> Result<TlsOptions, String> {
+async fn tls(secrets: &Secrets, tls: &Tls, server_name: &str) -> Result<TlsOptions, Error> {
     let ca_pem = match &tls.ca {
         Some(ca) => read_secret(ca).await?,
         None => String::new(),
@@ -180,7 +182,7 @@ async fn http(
     secrets: &Secrets,
     module: &Http,
     asked: &ProbeRequest<'_>,
-) -> Result<HttpCheck, String> {
+) -> Result<HttpCheck, Error> {
     let headers = http_headers(module, asked).await?;
     let host = headers.iter().find(|h| h.name.eq_ignore_ascii_case("host"));
     let server_name = without_port(host.map_or("", |h| &h.value));
@@ -240,7 +242,7 @@ fn go_header(name: &str, value: &str) -> Header {
 
 /// The headers of a request. If the module sets no `Host` header, the `hostname` parameter supplies
 /// it.
-async fn http_headers(module: &Http, asked: &ProbeRequest<'_>) -> Result<Vec<Header>, String> {
+async fn http_headers(module: &Http, asked: &ProbeRequest<'_>) -> Result<Vec<Header>, Error> {
     let mut headers: Vec<Header> =
         module.headers.iter().map(|(name, value)| go_header(name, value)).collect();
     add_secret_headers(&mut headers, &module.http_headers, module.authorization.as_ref()).await?;
@@ -255,7 +257,7 @@ async fn add_secret_headers(
     headers: &mut Vec<Header>,
     further: &[(String, HeaderValue)],
     credentials: Option<&Authorization>,
-) -> Result<(), String> {
+) -> Result<(), Error> {
     for (name, value) in further {
         let value = match value {
             HeaderValue::Plain(value) => value.trim().to_owned(),
@@ -271,10 +273,7 @@ async fn add_secret_headers(
     Ok(())
 }
 
-async fn credentials(
-    secrets: &Secrets,
-    oauth2: &OAuth2,
-) -> Result<OAuth2ClientCredentials, String> {
+async fn credentials(secrets: &Secrets, oauth2: &OAuth2) -> Result<OAuth2ClientCredentials, Error> {
     Ok(OAuth2ClientCredentials {
         token_url: oauth2.token_url.clone(),
         client_id: oauth2.client_id.clone(),
@@ -300,7 +299,7 @@ fn without_port(host: &str) -> &str {
     }
 }
 
-async fn authorization(credentials: Option<&Authorization>) -> Result<Option<String>, String> {
+async fn authorization(credentials: Option<&Authorization>) -> Result<Option<String>, Error> {
     Ok(match credentials {
         // The run fetches the token.
         None | Some(Authorization::OAuth2(_)) => None,
@@ -320,7 +319,7 @@ async fn tcp(
     module: &Tcp,
     address: String,
     server_name: &str,
-) -> Result<TcpCheck, String> {
+) -> Result<TcpCheck, Error> {
     let secure = module.tls || module.query_response.iter().any(|q| q.starttls);
     let tls = if secure {
         Some(Box::new(tls(secrets, &module.tls_config, server_name).await?))
@@ -334,7 +333,7 @@ async fn websocket(
     secrets: &Secrets,
     module: &Websocket,
     asked: &ProbeRequest<'_>,
-) -> Result<WebSocketCheck, String> {
+) -> Result<WebSocketCheck, Error> {
     let mut headers = Vec::new();
     add_secret_headers(&mut headers, &module.headers, module.authorization.as_ref()).await?;
     // These steps only tell the run that it must not repeat the dialogue.
@@ -350,11 +349,7 @@ async fn websocket(
     })
 }
 
-async fn dns(
-    secrets: &Secrets,
-    module: &Dns,
-    asked: &ProbeRequest<'_>,
-) -> Result<DnsCheck, String> {
+async fn dns(secrets: &Secrets, module: &Dns, asked: &ProbeRequest<'_>) -> Result<DnsCheck, Error> {
     let transport = match (module.dns_over_tls, module.tcp) {
         (true, _) => DnsTransport::Tls,
         (_, true) => DnsTransport::Tcp,
@@ -364,7 +359,9 @@ async fn dns(
     if let Some((_, port)) = target::split_port(&server)
         && port.parse::<u16>().is_err()
     {
-        return Err(format!("invalid port {port:?}: expected a number up to 65535, or a service"));
+        return Err(
+            format!("invalid port {port:?}: expected a number up to 65535, or a service").into()
+        );
     }
     Ok(DnsCheck {
         server,
@@ -404,7 +401,7 @@ async fn grpc(
     secrets: &Secrets,
     module: &Grpc,
     asked: &ProbeRequest<'_>,
-) -> Result<GrpcCheck, String> {
+) -> Result<GrpcCheck, Error> {
     Ok(GrpcCheck {
         address: grpc_address(asked.target, module.tls),
         service: module.service.clone(),

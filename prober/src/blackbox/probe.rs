@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use probity_dns::Family;
+use probity_error::Error;
 use probity_proto::v1::check_kind::Kind;
 use probity_proto::v1::{CheckSpec, NetOptions, Reason};
 use probity_resources::Problem;
@@ -91,7 +92,8 @@ async fn run_module(
             RunInfo { check: &check, started_at_us, hidden: Some(&hidden), ..RunInfo::default() };
         Ok(kinds::run_with(context, &spec, &info, procedure.as_deref().map(|p| p as _)).await)
     };
-    let result = running.await.unwrap_or_else(|message| failed(Reason::ProberError, message));
+    let result =
+        running.await.unwrap_or_else(|e: Error| failed(Reason::ProberError, e.to_string()));
     let mut findings = notes.into_findings();
     if let Prober::Http(module) = &asked.module.prober {
         http::conclude(module, &result, &mut findings);
@@ -106,7 +108,7 @@ async fn procedure<'p>(
     prober: &'p Prober,
     spec: &'p CheckSpec,
     notes: &'p Notes,
-) -> Result<Option<Box<dyn Procedure + Send + 'p>>, String> {
+) -> Result<Option<Box<dyn Procedure + Send + 'p>>, Error> {
     let kind = spec.kind.as_ref().and_then(|kind| kind.kind.as_ref());
     Ok(Some(match (prober, kind) {
         (Prober::Http(module), Some(Kind::Http(check))) => Box::new(HttpProcedure {
@@ -128,7 +130,9 @@ async fn procedure<'p>(
         }
         (Prober::Dns(_) | Prober::Icmp(_) | Prober::Grpc(_), _) => return Ok(None),
         (Prober::Http(_) | Prober::Tcp(_) | Prober::Unix(_) | Prober::Websocket(_), _) => {
-            return Err(format!("the check of this {} module has another kind", prober.label()));
+            return Err(
+                format!("the check of this {} module has another kind", prober.label()).into()
+            );
         }
     }))
 }

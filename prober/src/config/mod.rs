@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use probity_chaos::ProxyConfig;
 use probity_chaos::proxy::ProxyAddress;
+use probity_error::{Context, Error};
 use probity_otel::Otel;
 use probity_proto::commands::{ALLOWED_MAX, AllowedCommand};
 use probity_proto::docs::FieldRow;
@@ -297,17 +298,18 @@ impl ProberConfig {
     /// Reads a configuration file. The error has one line per problem, with the problem's position
     /// if known. A configuration without `tls` is accepted only if `insecure` (`--insecure`) is
     /// set.
-    pub fn load(path: &Path, insecure: bool) -> Result<ProberConfig, String> {
+    pub fn load(path: &Path, insecure: bool) -> Result<ProberConfig, Error> {
         let text = probity_rpc::yaml::read(path)
-            .map_err(|e| format!("cannot read {}: {e}", path.display()))?;
-        let config = ProberConfig::parse(&text).map_err(|e| format!("{}:{e}", path.display()))?;
+            .context(format_args!("cannot read {}", path.display()))?;
+        let config = ProberConfig::parse(&text)
+            .map_err(|e| Error::new(format!("{}:{e}", path.display()), e))?;
         let problems = config.problems(insecure);
         if problems.is_empty() {
             return Ok(config);
         }
         let lines: Vec<String> =
             problems.into_iter().map(|p| format!("{}: {p}", path.display())).collect();
-        Err(lines.join("\n"))
+        Err(lines.join("\n").into())
     }
 
     /// Parses a configuration, without checking its values or reading the files that it names.

@@ -3,6 +3,8 @@
 
 use std::path::PathBuf;
 
+use probity_error::{Context, Error};
+
 /// Minimum length of the token. A shorter one could be guessed.
 const TOKEN_CHARS_MIN: usize = 16;
 /// Limit for the size of the file. No HTTP header can be this long.
@@ -19,9 +21,9 @@ impl ScrapeToken {
     }
 
     /// Reads the token. The error never contains it.
-    pub(crate) fn read(&self) -> Result<String, String> {
+    pub(crate) fn read(&self) -> Result<String, Error> {
         let text = probity_input::text::read_file(&self.0, FILE_BYTES_MAX)
-            .map_err(|e| format!("cannot read {}: {}", self.0.display(), e))?;
+            .context(format_args!("cannot read {}", self.0.display()))?;
         let token = text.trim().to_owned();
         if token.len() < TOKEN_CHARS_MIN {
             return Err(format!(
@@ -29,7 +31,8 @@ impl ScrapeToken {
                  makes a token)",
                 self.0.display(),
                 token.len()
-            ));
+            )
+            .into());
         }
         Ok(token)
     }

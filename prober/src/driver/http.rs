@@ -188,7 +188,7 @@ fn by_token(token: Option<&ScrapeToken>, shown: Option<&str>) -> Result<Owner, R
         return Err(Refused::Unauthenticated(WANTED.to_owned()));
     };
     let held = token.read().map_err(|error| {
-        tracing::warn!(error, "could not read the scrape token");
+        tracing::warn!(error = error.to_string(), "could not read the scrape token");
         Refused::Unauthenticated("this prober cannot read its token".to_owned())
     })?;
     // Compare hashes, so that the time that it takes reveals nothing about the token.

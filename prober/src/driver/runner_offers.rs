@@ -6,6 +6,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use probity_error::Error;
 use probity_proto::runner::{CAPABILITY, CHOSEN_TESTS, COMMAND, JOURNEY, WARNING_OF, WARNINGS};
 use probity_proto::text::shorten;
 use probity_proto::v1::{Capability, RunnerOffer};
@@ -39,15 +40,15 @@ pub(crate) async fn follow(socket: Option<PathBuf>) -> watch::Receiver<Vec<Capab
     receiver
 }
 
-async fn ask(runner: &Client) -> Result<Offers, String> {
+async fn ask(runner: &Client) -> Result<Offers, Error> {
     match timeout(ASK_EVERY, runner.offers()).await {
-        Ok(answer) => answer.map_err(|miss| miss.to_string()),
-        Err(_) => Err("the runner does not respond".to_owned()),
+        Ok(answer) => answer.map_err(Error::from_source),
+        Err(_) => Err("the runner does not respond".into()),
     }
 }
 
 /// The capability of the runner itself comes first.
-fn capabilities(answer: Result<Offers, String>) -> Vec<Capability> {
+fn capabilities(answer: Result<Offers, Error>) -> Vec<Capability> {
     let capability = |name: &str, available, detail: &str| Capability {
         name: name.to_owned(),
         available,
@@ -57,6 +58,7 @@ fn capabilities(answer: Result<Offers, String>) -> Vec<Capability> {
     let offers = match answer {
         Ok(offers) => offers,
         Err(error) => {
+            let error = error.to_string();
             tracing::warn!(error, "cannot reach the runner; no command or journey runs here");
             return vec![capability(CAPABILITY, false, &error)];
         }

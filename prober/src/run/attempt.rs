@@ -151,7 +151,7 @@ impl<'c> Attempt<'c> {
             self.uses.get_or_init(|| self.written.map(SecretUses::of_check).unwrap_or_default());
         let to = uses.destinations(name, Some(to));
         let secret = self.context.secrets.read_for(name, self.namespace, &to, purpose).await;
-        let secret = secret.map_err(|m| Failure::new(Reason::SecretMissing, m))?;
+        let secret = secret.map_err(|e| Failure::new(Reason::SecretMissing, e.to_string()))?;
         self.hidden.add(&secret);
         Ok(secret)
     }

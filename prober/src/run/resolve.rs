@@ -9,6 +9,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use probity_dns::{Error, Family, Host, Resolver};
+use probity_error::Context;
 use probity_proto::reason::Class;
 use probity_proto::v1::{NetOptions, Reason, ResolverServer, ResolverTransport};
 use probity_server::host_roots;
@@ -76,7 +77,7 @@ impl Resolvers {
         }
         let key = (options.resolver_servers.clone(), options.resolver_ca_pem.clone());
         let resolver = self.0.get_or_insert_with(&key, || create(&key));
-        resolver.map(Some).map_err(|e| Failure::new(Reason::DnsError, e))
+        resolver.map(Some).map_err(|e| Failure::new(Reason::DnsError, e.to_string()))
     }
 }
 
@@ -95,23 +96,23 @@ fn given_address(options: &NetOptions, name: &str) -> Result<Option<IpAddr>, Fai
 }
 
 /// Creates a resolver that asks only the servers that the probe names.
-fn create((servers, ca_pem): &Servers) -> Result<Arc<Resolver>, String> {
+fn create((servers, ca_pem): &Servers) -> Result<Arc<Resolver>, probity_error::Error> {
     let secure = |s: &ResolverServer| {
         matches!(s.transport(), ResolverTransport::Tls | ResolverTransport::Https)
     };
     if !servers.iter().any(secure) {
-        return Resolver::of_servers(servers, None).map(Arc::new);
+        return Ok(Arc::new(Resolver::of_servers(servers, None)?));
     }
     let mut roots = rustls::RootCertStore::empty();
-    crate::tls::add_pem(&mut roots, ca_pem).map_err(|e| format!("resolver.ca: {e}"))?;
+    crate::tls::add_pem(&mut roots, ca_pem).context("resolver.ca")?;
     let tls =
         rustls::ClientConfig::builder_with_provider(Arc::new(probity_rpc::crypto::provider()))
             .with_safe_default_protocol_versions()
-            .map_err(|e| e.to_string())?
+            .map_err(probity_error::Error::from_source)?
             .dangerous()
             .with_custom_certificate_verifier(host_roots::verifier(roots))
             .with_no_client_auth();
-    Resolver::of_servers(servers, Some(&tls)).map(Arc::new)
+    Ok(Arc::new(Resolver::of_servers(servers, Some(&tls))?))
 }
 
 /// The reason of a run whose lookup has this error.

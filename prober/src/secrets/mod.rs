@@ -12,6 +12,7 @@ use std::io::ErrorKind;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use probity_error::{Context, Error};
 use probity_proto::secret_uses::Destinations;
 use probity_rpc::kept_secrets::KeptSecrets;
 use probity_rpc::secrets::{self, ReadError, allowed};
@@ -102,11 +103,12 @@ impl Secrets {
         namespace: &str,
         to: &Destinations,
         purpose: Purpose,
-    ) -> Result<String, String> {
+    ) -> Result<String, Error> {
         if self.own.contains(name) {
             return Err(format!(
                 "secret {name:?} belongs to the prober itself and is not available to probes"
-            ));
+            )
+            .into());
         }
         if let Some(given) = self.given.get(name) {
             return Ok(given.clone());
@@ -119,7 +121,7 @@ impl Secrets {
                 format!("secret {name:?} is in Kubernetes: only a cluster's probers can read it")
             })?;
             let text = kept.read(namespace, name).await;
-            let text = text.map_err(|e| format!("cannot read secret {name:?}: {e}"))?;
+            let text = text.context(format_args!("cannot read secret {name:?}"))?;
             return trim(name, &text, purpose);
         }
         probity_resources::secret_name(name)?;
@@ -134,15 +136,15 @@ impl Secrets {
                 String::from_utf8(bytes).map_err(|_| ReadError::Io(ErrorKind::InvalidData))
             }),
         };
-        let text = text.map_err(|e| format!("cannot read secret {name:?}: {e}"))?;
+        let text = text.context(format_args!("cannot read secret {name:?}"))?;
         trim(name, &text, purpose)
     }
 }
 
-fn trim(name: &str, text: &str, purpose: Purpose) -> Result<String, String> {
+fn trim(name: &str, text: &str, purpose: Purpose) -> Result<String, Error> {
     let secret = text.trim_end_matches(['\r', '\n']).to_owned();
     match purpose {
-        Purpose::Token => secrets::not_empty(name, secret.trim().to_owned()),
+        Purpose::Token => Ok(secrets::not_empty(name, secret.trim().to_owned())?),
         Purpose::Text | Purpose::Body => Ok(secret),
     }
 }
@@ -171,7 +173,7 @@ mod tests {
             ),
         ] {
             let read = secrets.read_for(name, "shop", &Destinations::default(), purpose).await;
-            assert_eq!(read.as_deref().map_err(String::as_str), expected, "{purpose:?}");
+            assert_eq!(read, expected.map(String::from).map_err(Error::from), "{purpose:?}");
         }
     }
 
@@ -189,6 +191,9 @@ mod tests {
         };
         assert_eq!(read("token").await, Ok("s3cret".to_owned()));
         let error = read("stolen").await.expect_err("a link to a private key");
-        assert!(error.contains("a symbolic link to a file outside secretsDir"), "{error}");
+        assert!(
+            error.to_string().contains("a symbolic link to a file outside secretsDir"),
+            "{error}"
+        );
     }
 }

@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use probity_error::{Context, Error};
 use probity_server::host_roots::Roots;
 use rustls::RootCertStore;
 use rustls::pki_types::pem::PemObject;
@@ -25,7 +26,7 @@ impl Authorities {
     }
 
     /// Returns these authorities together with those in `pem`.
-    pub(super) fn with_pem(&self, pem: &str) -> Result<Authorities, String> {
+    pub(super) fn with_pem(&self, pem: &str) -> Result<Authorities, Error> {
         let mut all = self.clone();
         let roots = Arc::make_mut(&mut all.roots);
         add_pem(&mut roots.store, pem)?;
@@ -52,11 +53,9 @@ impl Authorities {
 }
 
 /// Adds authorities in PEM format.
-pub(crate) fn add_pem(roots: &mut RootCertStore, pem: &str) -> Result<(), String> {
+pub(crate) fn add_pem(roots: &mut RootCertStore, pem: &str) -> Result<(), Error> {
     for cert in CertificateDer::pem_slice_iter(pem.as_bytes()) {
-        roots
-            .add(cert.map_err(|e| format!("is not valid PEM: {e}"))?)
-            .map_err(|e| e.to_string())?;
+        roots.add(cert.context("is not valid PEM")?).map_err(Error::from_source)?;
     }
     Ok(())
 }

@@ -21,6 +21,7 @@ const FILES: &str = "cert_file: server.pem, key_file: server.pem";
 fn web(dir: &Path, text: &str) -> Result<Web, String> {
     std::fs::write(dir.join("web.yml"), text).expect("a file");
     Web::new(WebOptions { config_file: Some(dir.join("web.yml")), ..WebOptions::default() })
+        .map_err(|e| e.to_string())
 }
 
 async fn start(dir: &Path, text: &str) -> SocketAddr {

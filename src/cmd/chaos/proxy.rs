@@ -24,7 +24,7 @@ pub(crate) async fn run(args: ProxyArgs) -> Outcome {
         let fail = |e: String| Fail::new(exit::MISUSE, format!("{}: {e}", file.display()));
         let text = probity_input::text::read_file(file, FILE_BYTES_MAX)
             .map_err(|e| fail(e.to_string()))?;
-        proxies.populate(&text).await.map_err(fail)?;
+        proxies.populate(&text).await.map_err(|e| fail(e.to_string()))?;
     }
     let listener = TcpListener::bind(args.listen)
         .await

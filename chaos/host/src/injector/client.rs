@@ -7,6 +7,7 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
+use probity_error::Error;
 use probity_scenario::host::Problem;
 use socket2::{Domain, SockAddr, Socket, Type};
 
@@ -28,11 +29,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 /// systemd unit, the injector answers only after restarting the unit.
 const END_TIMEOUT: Duration = Duration::from_secs(25);
 
-fn ask(
-    path: &Path,
-    question: &Question,
-    timeout: Duration,
-) -> Result<(Answer, UnixStream), String> {
+fn ask(path: &Path, question: &Question, timeout: Duration) -> Result<(Answer, UnixStream), Error> {
     let exchange = || {
         let socket = Socket::new(Domain::UNIX, Type::STREAM, None)?;
         // This also limits the wait for a connection to an injector that hangs.
@@ -46,13 +43,14 @@ fn ask(
         stream.set_read_timeout(None)?;
         io::Result::Ok((answer, stream))
     };
-    exchange().map_err(|error| match error.kind() {
+    let describe = |error: &io::Error| match error.kind() {
         io::ErrorKind::WouldBlock => format!("the injector at {} hangs", path.display()),
         io::ErrorKind::NotFound | io::ErrorKind::ConnectionRefused => {
             format!("no injector listens on {}: start `probity injector`", path.display())
         }
         _ => format!("cannot ask the injector at {}: {error}", path.display()),
-    })
+    };
+    exchange().map_err(|error| Error::new(describe(&error), error))
 }
 
 /// The problems to report when the injector refuses, or sends an unexpected answer.
@@ -66,19 +64,19 @@ fn problems_in(answer: Answer) -> Vec<Problem> {
 }
 
 /// Asks what the host supports and allows.
-pub fn ask_offer(socket: &Path) -> Result<Offer, String> {
+pub fn ask_offer(socket: &Path) -> Result<Offer, Error> {
     match ask(socket, &Question::Offer, ANSWER_TIMEOUT)?.0 {
         Answer::Offer(offer) => Ok(offer),
-        other => Err(join_problems(&problems_in(other))),
+        other => Err(join_problems(&problems_in(other)).into()),
     }
 }
 
 /// Asks the injector to check the host. Succeeds if nothing is left of the fault with this label.
-pub fn verify_undone(socket: &Path, label: &str) -> Result<(), String> {
+pub fn verify_undone(socket: &Path, label: &str) -> Result<(), Error> {
     match ask(socket, &Question::IsLeft(label.to_owned()), ANSWER_TIMEOUT)?.0 {
         Answer::IsLeft(false) => Ok(()),
-        Answer::IsLeft(true) => Err("leftovers remain: see `probity fault list`".to_owned()),
-        other => Err(join_problems(&problems_in(other))),
+        Answer::IsLeft(true) => Err("leftovers remain: see `probity fault list`".into()),
+        other => Err(join_problems(&problems_in(other)).into()),
     }
 }
 
@@ -96,7 +94,8 @@ impl RemoteFault {
     pub fn plan(socket: &Path, wish: &Wish) -> Result<RemoteFault, Vec<Problem>> {
         let problem = |message: String| vec![Problem::new("", message)];
         let question = Question::Plan(Box::new(wish.clone()));
-        let (answer, stream) = ask(socket, &question, PLAN_TIMEOUT).map_err(problem)?;
+        let (answer, stream) =
+            ask(socket, &question, PLAN_TIMEOUT).map_err(|error| problem(error.to_string()))?;
         let Answer::Planned(plan) = answer else { return Err(problems_in(answer)) };
         let clone = || stream.try_clone().map_err(|error| problem(error.to_string()));
         let injector = Holder::new("the injector", clone()?, clone()?);

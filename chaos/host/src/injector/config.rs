@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use nix::unistd::User;
+use probity_error::{Context, Error};
 use probity_scenario::host::{Fault, Problem, Traffic};
 use probity_scenario::{allows, check_allowed};
 
@@ -26,18 +27,18 @@ fn user_id(user: &str) -> Option<u32> {
 
 impl InjectorConfig {
     /// Reads a configuration file. The error has one line per problem.
-    pub fn load(path: &Path) -> Result<InjectorConfig, String> {
+    pub fn load(path: &Path) -> Result<InjectorConfig, Error> {
         let text = probity_rpc::yaml::read(path)
-            .map_err(|e| format!("cannot read {}: {e}", path.display()))?;
-        let config: InjectorConfig =
-            probity_rpc::yaml::parse(&text).map_err(|e| format!("{}:{e}", path.display()))?;
+            .context(format_args!("cannot read {}", path.display()))?;
+        let config: InjectorConfig = probity_rpc::yaml::parse(&text)
+            .map_err(|e| Error::new(format!("{}:{e}", path.display()), e))?;
         let unknown = config.users.iter().filter(|name| user_id(name).is_none());
         let wrong = config.allow.iter().filter_map(|entry| check_allowed(entry).err());
         let lines: Vec<String> = unknown
             .map(|name| format!("{}: users: this host has no user {name:?}", path.display()))
             .chain(wrong.map(|message| format!("{}: allow: {message}", path.display())))
             .collect();
-        if lines.is_empty() { Ok(config) } else { Err(lines.join("\n")) }
+        if lines.is_empty() { Ok(config) } else { Err(lines.join("\n").into()) }
     }
 
     /// A configuration that allows these kinds, and has the defaults of all other keys.
@@ -47,14 +48,15 @@ impl InjectorConfig {
     }
 
     /// Refuses a file that a user other than root can change. That user could allow any fault.
-    pub fn check_owner(path: &Path) -> Result<(), String> {
+    pub fn check_owner(path: &Path) -> Result<(), Error> {
         const WRITABLE_BY_OTHERS: u32 = 0o022;
         let name = path.display();
-        let file = std::fs::metadata(path).map_err(|e| format!("cannot read {name}: {e}"))?;
+        let file = std::fs::metadata(path).context(format_args!("cannot read {name}"))?;
         if file.uid() == 0 && file.mode() & WRITABLE_BY_OTHERS == 0 {
             return Ok(());
         }
-        Err(format!("only root may change {name}: run `chown root {name} && chmod go-w {name}`"))
+        Err(format!("only root may change {name}: run `chown root {name} && chmod go-w {name}`")
+            .into())
     }
 
     pub(crate) fn files(&self) -> HostFiles {

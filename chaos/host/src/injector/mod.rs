@@ -22,6 +22,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use nix::sys::socket::{getsockopt, sockopt::PeerCredentials};
+use probity_error::Error;
 use probity_proto::v1::Pod;
 use probity_scenario::host::{KINDS, Problem};
 
@@ -278,7 +279,7 @@ impl Service {
             Err(error) => return write_line(client, &Report::Failed(error.to_string())),
         };
         tracing::info!(id = plan.id, fault = plan.text(), uid, plan.label, "injected a fault");
-        let lost = relay(&mut fault, &orders, client).err();
+        let lost = relay(&mut fault, &orders, client).err().map(|error| error.to_string());
         let report = match fault.end() {
             Ok(()) => {
                 tracing::info!(id = plan.id, early = lost, "undid a fault");
@@ -299,7 +300,7 @@ fn relay(
     fault: &mut Supervised,
     orders: &Receiver<Order>,
     client: &mut UnixStream,
-) -> Result<(), String> {
+) -> Result<(), Error> {
     let lost = |error: io::Error| format!("the client is gone: {error}");
     write_line(client, &Report::Injected).map_err(lost)?;
     // The client's first renewal, which asked for the injection, still needs an answer.
@@ -311,7 +312,7 @@ fn relay(
                     write_line(client, &Report::Observed(fault.observation())).map_err(lost)?
                 }
                 Status::Undone => return Ok(()),
-                Status::Lost(reason) => return Err(reason),
+                Status::Lost(reason) => return Err(reason.into()),
             },
             Ok(Order::End) | Err(RecvTimeoutError::Disconnected) => return Ok(()),
             Err(RecvTimeoutError::Timeout) => fault.end_reason().map_or(Ok(()), Err)?,

@@ -349,8 +349,11 @@ async fn refusal_has_the_explanation_of_the_provider_without_the_secret() {
 
     let error = read_json(&url, client.post(&url), &hidden).await.expect_err("a refusal");
 
-    assert!(error.contains("returned 400 Bad Request (invalid_client: "), "{error}");
-    assert!(error.ends_with(" has expired)") && !error.contains("K9vTq2"), "{error}");
+    assert!(error.to_string().contains("returned 400 Bad Request (invalid_client: "), "{error}");
+    assert!(
+        error.to_string().ends_with(" has expired)") && !error.to_string().contains("K9vTq2"),
+        "{error}"
+    );
 }
 
 fn open_id(issuer: &str) -> Arc<OpenId> {

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use probity_dns::{Host, RData, RecordType, Resolver};
+use probity_error::{Context, Error};
 use probity_proto::v1::{DnsSrvDiscovery, ResolverServer};
 use probity_resources::discovery::{ADDRESS, Found, Inventory};
 
@@ -16,7 +17,7 @@ pub(super) async fn query(
     policy: Policy,
     srv: &DnsSrvDiscovery,
     time: Duration,
-) -> Result<Inventory, String> {
+) -> Result<Inventory, Error> {
     let resolver = resolver(policy, &srv.servers)?;
     let time = time / srv.names.len().max(1) as u32;
     let mut found = Inventory::default();
@@ -26,7 +27,7 @@ pub(super) async fn query(
         let answer = resolver
             .records(&query, RecordType::SRV, time)
             .await
-            .map_err(|e| format!("{name}: {e}"))?;
+            .context(format_args!("{name}"))?;
         for record in &answer {
             let RData::SRV(srv) = record else { continue };
             let target = srv.target.to_ascii();

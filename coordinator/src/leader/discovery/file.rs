@@ -3,6 +3,7 @@
 
 use std::path::Path;
 
+use probity_error::{Context, Error};
 use probity_proto::v1::FileDiscovery;
 use probity_resources::discovery::{Inventory, read_groups};
 use tokio::io::AsyncReadExt;
@@ -17,7 +18,7 @@ const ENTRIES_MAX: usize = 100_000;
 /// Reads the targets from all files that match the configured patterns. Fails as a whole if one
 /// file cannot be read and parsed completely. That file may be half written, and a partial result
 /// would drop targets that still exist.
-pub(super) async fn query(sources: &Sources, file: &FileDiscovery) -> Result<Inventory, String> {
+pub(super) async fn query(sources: &Sources, file: &FileDiscovery) -> Result<Inventory, Error> {
     let dir = sources.targets_dir.as_deref();
     let dir = dir.ok_or("no targetsDir is configured on this coordinator")?;
     let mut found = Inventory::default();
@@ -28,19 +29,19 @@ pub(super) async fn query(sources: &Sources, file: &FileDiscovery) -> Result<Inv
         let mut bytes = Vec::new();
         handle.take(BODY_BYTES_MAX as u64 + 1).read_to_end(&mut bytes).await.map_err(unreadable)?;
         if bytes.len() > BODY_BYTES_MAX {
-            return Err(format!("{name} has more than {} MiB", BODY_BYTES_MAX >> 20));
+            return Err(format!("{name} has more than {} MiB", BODY_BYTES_MAX >> 20).into());
         }
         found = sources.parse(move || add_file(found, &name, bytes)).await?;
     }
     Ok(found)
 }
 
-fn add_file(mut found: Inventory, name: &str, bytes: Vec<u8>) -> Result<Inventory, String> {
-    let text = probity_input::text::decode(bytes).map_err(|e| format!("{name}: {e}"))?;
+fn add_file(mut found: Inventory, name: &str, bytes: Vec<u8>) -> Result<Inventory, Error> {
+    let text = probity_input::text::decode(bytes).context(format_args!("{name}"))?;
     let first = found.len();
     read_groups(&text, &mut found)
         .and_then(|()| found.label_from(first, "__meta_filepath", name))
-        .map_err(|e| format!("{name}: {e}"))?;
+        .context(format_args!("{name}"))?;
     Ok(found)
 }
 

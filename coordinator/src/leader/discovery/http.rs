@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use probity_error::Error;
 use probity_proto::v1::HttpDiscovery;
 use probity_resources::discovery::{Inventory, read_groups};
 use reqwest::{RequestBuilder, Response};
 
 use super::sources::{BODY_BYTES_MAX, Sources};
-use crate::egress::{TlsTexts, authorize, cause, read_limited};
+use crate::egress::{TlsTexts, authorize, read_limited, request_error};
 
 const REDIRECTS_MAX: usize = 5;
 
@@ -15,7 +16,7 @@ pub(super) async fn query(
     sources: &Sources,
     http: &HttpDiscovery,
     refresh: Duration,
-) -> Result<Inventory, String> {
+) -> Result<Inventory, Error> {
     let client = client(sources, &http.ca_pem).await?;
     let mut request = client
         .get(&http.url)
@@ -42,38 +43,39 @@ pub(super) async fn query(
 }
 
 /// Returns a client that also trusts the authorities in `ca_pem`.
-pub(super) async fn client(sources: &Sources, ca_pem: &str) -> Result<reqwest::Client, String> {
+pub(super) async fn client(sources: &Sources, ca_pem: &str) -> Result<reqwest::Client, Error> {
     let build = async {
         let tls = TlsTexts { ca: ca_pem.to_owned(), ..TlsTexts::default() };
-        sources.egress.client(REDIRECTS_MAX, &tls)?.build().map_err(|e| cause(&e))
+        sources.egress.client(REDIRECTS_MAX, &tls)?.build().map_err(request_error)
     };
     sources.clients.get(ca_pem, build).await
 }
 
 /// Returns the body of a successful response, if it is not too large.
-pub(super) async fn body(sources: &Sources, request: RequestBuilder) -> Result<String, String> {
+pub(super) async fn body(sources: &Sources, request: RequestBuilder) -> Result<String, Error> {
     let response = send(sources, request).await?;
     if !response.status().is_success() {
-        return Err(format!("the server returned {}", response.status()));
+        return Err(format!("the server returned {}", response.status()).into());
     }
     read_body(response).await
 }
 
 /// Sends a request, if this coordinator may connect to its address.
-pub(super) async fn send(sources: &Sources, request: RequestBuilder) -> Result<Response, String> {
+pub(super) async fn send(sources: &Sources, request: RequestBuilder) -> Result<Response, Error> {
     let (client, request) = request.build_split();
-    let request = request.map_err(|e| cause(&e))?;
+    let request = request.map_err(request_error)?;
     sources.egress.check(request.url()).await?;
-    client.execute(request).await.map_err(|e| cause(&e))
+    client.execute(request).await.map_err(request_error)
 }
 
 /// Returns the body of any response, if it is not too large.
-pub(super) async fn read_body(mut response: Response) -> Result<String, String> {
+pub(super) async fn read_body(mut response: Response) -> Result<String, Error> {
     let read = read_limited(&mut response, BODY_BYTES_MAX).await;
-    let Some(body) = read.map_err(|e| cause(&e))? else {
-        return Err(format!("the response has more than {} MiB", BODY_BYTES_MAX >> 20));
+    let Some(body) = read.map_err(request_error)? else {
+        return Err(format!("the response has more than {} MiB", BODY_BYTES_MAX >> 20).into());
     };
-    probity_input::text::decode(body).map_err(|_| "the response is not UTF-8".to_owned())
+    probity_input::text::decode(body)
+        .map_err(|error| Error::new("the response is not UTF-8", error))
 }
 
 #[cfg(test)]
@@ -86,7 +88,7 @@ mod tests {
     use crate::egress::Policy;
 
     /// Runs a discovery against a server that answers with `text`. Returns the number of targets.
-    async fn discover_from(text: String) -> Result<usize, String> {
+    async fn discover_from(text: String) -> Result<usize, Error> {
         probity_rpc::crypto::install();
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let url = format!("http://{}/", listener.local_addr().expect("its address"));
@@ -110,9 +112,15 @@ mod tests {
 
         assert_eq!(discover_from(group("b").repeat(9_000)).await, Ok(9_000));
         let refused = discover_from(aliases).await;
-        assert!(refused.as_ref().is_err_and(|m| m.contains("aliases repeat")), "{refused:?}");
+        assert!(
+            refused.as_ref().is_err_and(|m| m.to_string().contains("aliases repeat")),
+            "{refused:?}"
+        );
         let refused = discover_from(targets).await;
-        assert!(refused.as_ref().is_err_and(|m| m.contains("more than 64 MiB")), "{refused:?}");
+        assert!(
+            refused.as_ref().is_err_and(|m| m.to_string().contains("more than 64 MiB")),
+            "{refused:?}"
+        );
     }
 
     #[tokio::test]

@@ -12,6 +12,7 @@ mod ports;
 
 use std::collections::BTreeSet;
 
+use probity_error::{Context, Error};
 use probity_proto::v1::{KubernetesDiscovery, ProbeSpec};
 use probity_resources::discovery::{ADDRESS, Found, Inventory};
 use probity_resources::json;
@@ -38,7 +39,7 @@ pub(super) async fn query(
     sources: &Sources,
     kubernetes: &KubernetesDiscovery,
     spec: &ProbeSpec,
-) -> Result<Inventory, String> {
+) -> Result<Inventory, Error> {
     let (account, ca_pem) = account(sources, kubernetes).await?;
     let api = ApiServer::new(client(sources, &ca_pem).await?, account);
     let server = Lister { sources, api, namespaces: &kubernetes.namespaces };
@@ -65,8 +66,8 @@ pub(super) async fn query(
             Ok(list(SERVICES, ports).await?.found)
         }
         // Earlier releases did not need this permission.
-        Err(ListError { is_forbidden: true, message }) => {
-            tracing::warn!(error = message, "using port instead of a named targetPort");
+        Err(ListError { is_forbidden: true, error }) => {
+            tracing::warn!(error = error.to_string(), "using port instead of a named targetPort");
             Ok(first.found)
         }
         Err(error) => Err(error.into()),
@@ -77,7 +78,7 @@ pub(super) async fn query(
 async fn query_routes(
     server: Lister<'_>,
     source: &KubernetesDiscovery,
-) -> Result<Inventory, String> {
+) -> Result<Inventory, Error> {
     let add = |(source, routes): &mut (KubernetesDiscovery, Routes), item: &Value| {
         if !is_annotated(source, item) {
             return Ok(());
@@ -95,7 +96,7 @@ async fn query_routes(
             && let Err(error) = server.list(*collection, "", (), |(), _| Ok(())).await
             && error.is_forbidden
         {
-            tracing::warn!(error = error.message, "skipping the routes of ListenerSets");
+            tracing::warn!(error = error.error.to_string(), "skipping the routes of ListenerSets");
             continue;
         }
         let add = |(kind, routes): &mut (ParentKind, Routes), item: &Value| {
@@ -127,12 +128,12 @@ type Add<T> = fn(&mut T, &Value) -> Result<(), String>;
 
 struct ListError {
     is_forbidden: bool,
-    message: String,
+    error: Error,
 }
 
-impl From<ListError> for String {
-    fn from(error: ListError) -> String {
-        error.message
+impl From<ListError> for Error {
+    fn from(failed: ListError) -> Error {
+        failed.error
     }
 }
 
@@ -155,11 +156,14 @@ impl Lister<'_> {
             some => some.iter().map(|n| format!("{group}/namespaces/{n}/{plural}")).collect(),
         };
         for path in paths {
-            let failed = |e| ListError { is_forbidden: false, message: format!("{path}: {e}") };
+            let failed = |e: Error| ListError {
+                is_forbidden: false,
+                error: Error::new(format!("{path}: {e}"), e),
+            };
             let mut next = String::new();
             for page in 0.. {
                 if page == PAGES_MAX {
-                    return Err(failed(format!("more than {PAGES_MAX} pages")));
+                    return Err(failed(format!("more than {PAGES_MAX} pages").into()));
                 }
                 let response = self.request_page(&path, selector, &next).await.map_err(failed)?;
                 if !response.status().is_success() {
@@ -181,7 +185,7 @@ impl Lister<'_> {
         path: &str,
         selector: &str,
         next: &str,
-    ) -> Result<reqwest::Response, String> {
+    ) -> Result<reqwest::Response, Error> {
         let mut path = format!("/{path}?limit={PAGE}");
         for (name, value) in [("labelSelector", selector), ("continue", next)] {
             if !value.is_empty() {
@@ -196,7 +200,7 @@ impl Lister<'_> {
         let is_forbidden = response.status() == reqwest::StatusCode::FORBIDDEN;
         let mut message = format!("{path}: the server returned {}", response.status());
         let body = read_body(response).await.unwrap_or_default();
-        let parse = move || json::parse(body.as_bytes()).map_err(|e| e.to_string());
+        let parse = move || json::parse(body.as_bytes()).map_err(Error::from_source);
         let status = self.sources.parse(parse).await.unwrap_or_default();
         if let Some(why) = status["message"].as_str().filter(|_| status["kind"] == "Status") {
             message = format!("{message}: {why}");
@@ -204,14 +208,13 @@ impl Lister<'_> {
         if is_forbidden && self.namespaces.is_empty() {
             message.push_str(" (with only a Role, set spec.targets.kubernetes.namespaces)");
         }
-        ListError { is_forbidden, message }
+        ListError { is_forbidden, error: message.into() }
     }
 }
 
 /// Adds the objects of a page, and returns the token of the next page.
-fn read_page<T>(text: &str, mut all: T, add: Add<T>) -> Result<(T, String), String> {
-    let list =
-        json::parse(text.as_bytes()).map_err(|e| format!("the response is not JSON: {e}"))?;
+fn read_page<T>(text: &str, mut all: T, add: Add<T>) -> Result<(T, String), Error> {
+    let list = json::parse(text.as_bytes()).context("the response is not JSON")?;
     let items = list["items"].as_array().ok_or("the response has no list of objects")?;
     items.iter().try_for_each(|item| add(&mut all, item))?;
     let next = list["metadata"]["continue"].as_str().unwrap_or_default().to_owned();
@@ -242,7 +245,7 @@ impl Reader {
 async fn account(
     sources: &Sources,
     kubernetes: &KubernetesDiscovery,
-) -> Result<(Account, String), String> {
+) -> Result<(Account, String), Error> {
     if !kubernetes.api_server.is_empty() {
         let token = match kubernetes.token_secret_ref.as_str() {
             "" => String::new(),

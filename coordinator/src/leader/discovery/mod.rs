@@ -21,6 +21,7 @@ use probity_coordinator_api as api;
 use probity_coordinator_node::look_timer::LookTimer;
 use probity_coordinator_node::{Live, Node};
 use probity_core::State;
+use probity_error::Error;
 use probity_otel::work::{WORK, fail};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::discovery::Source;
@@ -56,7 +57,7 @@ async fn query_source(
     source: &Source,
     #[cfg_attr(not(feature = "kubernetes"), allow(unused_variables))] spec: &ProbeSpec,
     refresh: Duration,
-) -> Result<Inventory, String> {
+) -> Result<Inventory, Error> {
     match source {
         Source::Http(http) => http::query(sources, http, refresh).await,
         Source::File(file) => file::query(sources, file).await,
@@ -64,7 +65,7 @@ async fn query_source(
         #[cfg(feature = "kubernetes")]
         Source::Kubernetes(kubernetes) => kubernetes::query(sources, kubernetes, spec).await,
         #[cfg(not(feature = "kubernetes"))]
-        Source::Kubernetes(_) => Err(NO_KUBERNETES.to_owned()),
+        Source::Kubernetes(_) => Err(NO_KUBERNETES.into()),
     }
 }
 
@@ -251,7 +252,7 @@ async fn find_targets(
     sources: &Sources,
     probe: Arc<ProbeSpec>,
     refresh: Duration,
-) -> Result<(Vec<Target>, String), String> {
+) -> Result<(Vec<Target>, String), Error> {
     let source = probe.discovery.as_ref().and_then(|d| d.source.as_ref());
     let source = source.ok_or("this release does not know the source of the targets")?;
     let spec = probe.clone();
@@ -261,12 +262,12 @@ async fn find_targets(
         let hidden = sources.hidden.clone();
         let targets = move || {
             let (targets, note) = targets_of(&spec, found.into_targets())?;
-            without_secrets(&hidden, targets, note)
+            Ok(without_secrets(&hidden, targets, note)?)
         };
         sources.parse(targets).instrument(info_span!(target: WORK, "read the targets")).await
     };
     let asked = tokio::time::timeout(TIMEOUT, attempt("data source", targets)).await;
-    asked.unwrap_or_else(|_| Err(format!("no response within {} s", TIMEOUT.as_secs())))
+    asked.unwrap_or_else(|_| Err(format!("no response within {} s", TIMEOUT.as_secs()).into()))
 }
 
 /// Discovers targets from this host, without a cluster.
@@ -291,7 +292,7 @@ impl LocalDiscovery {
         let refresh = Duration::from_micros(probe.discovery.as_ref().map_or(0, |d| d.refresh_us));
         match find_targets(&sources, Arc::new(probe.clone()), refresh).await {
             Ok((targets, note)) => Ok((targets, sources.hidden.text(note))),
-            Err(error) => Err(sources.hidden.text(error)),
+            Err(error) => Err(sources.hidden.text(error.to_string())),
         }
     }
 }
@@ -321,7 +322,7 @@ async fn run_job(node: &Node, sources: &Sources, job: &Job, refresh: Duration) {
     let found = find_targets(&sources, job.spec.clone(), refresh).await;
     let (targets, note, error) = match found {
         Ok((targets, note)) => (targets, note, String::new()),
-        Err(error) => (Vec::new(), String::new(), error),
+        Err(error) => (Vec::new(), String::new(), error.to_string()),
     };
     // The source can send a secret back. Redact before cutting the text, because the redactor would
     // not recognise a secret that is cut in half.

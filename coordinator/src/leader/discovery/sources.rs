@@ -4,6 +4,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use probity_error::Error;
 use probity_proto::v1::Target;
 use probity_rpc::redact::Redactor;
 
@@ -59,8 +60,8 @@ impl Sources {
     /// answers are parsed one at a time.
     pub(super) async fn parse<T: Send + 'static>(
         &self,
-        parse: impl FnOnce() -> Result<T, String> + Send + 'static,
-    ) -> Result<T, String> {
+        parse: impl FnOnce() -> Result<T, Error> + Send + 'static,
+    ) -> Result<T, Error> {
         // The NUL keeps this name apart from those of API callers.
         let caller = format!("\0inventories of {}", self.namespace);
         self.parsing.run(&caller, parse).await?
@@ -81,7 +82,7 @@ impl Sources {
         name: &str,
         url: &str,
         ca_pem: &str,
-    ) -> Result<String, String> {
+    ) -> Result<String, Error> {
         let to = of_inventory(name, url, ca_pem).destinations(name, Some(&host_of(url)));
         let secret = self.secrets.read_for(name, &self.namespace, &to).await?;
         self.hidden.add(&secret);
@@ -89,12 +90,7 @@ impl Sources {
     }
 
     /// Like [`Sources::secret`], for a token, which must not be empty.
-    pub(super) async fn token(
-        &self,
-        name: &str,
-        url: &str,
-        ca_pem: &str,
-    ) -> Result<String, String> {
-        probity_rpc::secrets::not_empty(name, self.secret(name, url, ca_pem).await?)
+    pub(super) async fn token(&self, name: &str, url: &str, ca_pem: &str) -> Result<String, Error> {
+        Ok(probity_rpc::secrets::not_empty(name, self.secret(name, url, ca_pem).await?)?)
     }
 }

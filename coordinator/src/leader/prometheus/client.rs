@@ -175,6 +175,8 @@ impl Client {
         let uses = of_data_source(source);
         let reader = Reader { secrets, egress, namespace, hidden: &hidden, uses: &uses };
         let server = Server::open(&reader, source, memory, Purpose::Present.per_server_max()).await;
-        server.map(Arc::new).map_err(|error| format!("{}: {}", name_of(source), hidden.text(error)))
+        server
+            .map(Arc::new)
+            .map_err(|error| format!("{}: {}", name_of(source), hidden.text(error.to_string())))
     }
 }

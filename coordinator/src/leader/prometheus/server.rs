@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use probity_coordinator_node::dates;
 use probity_coordinator_node::tasks::run_blocking;
 use probity_core::slo::feed::REPAIR_US;
+use probity_error::{Context, Error};
 use probity_proto::text::printable;
 use probity_proto::times::SECOND_US;
 use probity_proto::v1::{DataSourceSpec, OAuth2ClientCredentials};
@@ -17,7 +18,7 @@ use reqwest::StatusCode;
 
 use super::answer::{self, Failure, FailureKind, Found};
 use super::grid::Grid;
-use crate::egress::{attempt, cause, encode, host_of, read_limited};
+use crate::egress::{attempt, cause, encode, host_of, read_limited, request_error};
 use crate::notify::http_endpoint::{HttpEndpoint, asked_pause};
 use crate::notify::mail_token::{TokenRequest, Tokens};
 use crate::notify::receiver_secrets::Reader;
@@ -90,7 +91,7 @@ async fn login(
     reader: &Reader<'_>,
     source: &DataSourceSpec,
     oauth2: &OAuth2ClientCredentials,
-) -> Result<TokenRequest, String> {
+) -> Result<TokenRequest, Error> {
     // The token is as good as the secret, so the source must be allowed for it too.
     reader.token(&oauth2.client_secret_ref, Some(&host_of(&source.url))).await?;
     let secret = reader.token(&oauth2.client_secret_ref, Some(&host_of(&oauth2.token_url))).await?;
@@ -113,12 +114,12 @@ impl Server {
         source: &DataSourceSpec,
         memory: &Memory,
         connections_max: usize,
-    ) -> Result<Server, String> {
+    ) -> Result<Server, Error> {
         let endpoint = reader.http(address_of(source)).await?;
-        let url: reqwest::Url = endpoint.url.parse().map_err(|e| format!("invalid URL: {e}"))?;
+        let url: reqwest::Url = endpoint.url.parse().context("invalid URL")?;
         endpoint.egress.check(&url).await?;
         let http = endpoint.egress.client(0, &endpoint.tls)?.timeout(TIMEOUT);
-        let http = http.pool_max_idle_per_host(connections_max).build().map_err(|e| cause(&e))?;
+        let http = http.pool_max_idle_per_host(connections_max).build().map_err(request_error)?;
         let mut headers: Vec<_> =
             source.headers.iter().map(|h| (h.name.clone(), h.value.clone())).collect();
         for header in &source.secret_headers {

@@ -1,3 +1,4 @@
+use probity_error::Error;
 use probity_proto::v1::*;
 use probity_rpc::address::AddressPolicy;
 
@@ -46,7 +47,7 @@ fn state(receivers: &[(&str, &str)], rows: &[(&str, &str, u32)]) -> State {
     state
 }
 
-fn checked(state: &State, switch: &HeartbeatConfig) -> Result<(), String> {
+fn checked(state: &State, switch: &HeartbeatConfig) -> Result<(), Error> {
     let stuck = state.outbox.iter().filter_map(|row| stuck_receiver(state, row, 0)).collect();
     let endpoints = Endpoints::new(
         Secrets::default(),
@@ -73,7 +74,10 @@ fn receiver_without_its_secret_stops_its_switch() {
 fn cluster_switch_is_silent_if_every_secret_is_missing() {
     let state = state(&[("shop", "no-secret")], &[]);
     let checked = checked(&state, &switch("", ""));
-    assert!(checked.as_ref().is_err_and(|why| why.contains("\"absent\"")), "{checked:?}");
+    assert!(
+        checked.as_ref().is_err_and(|why| why.to_string().contains("\"absent\"")),
+        "{checked:?}"
+    );
 }
 
 fn state_with_blind_shop() -> State {
@@ -167,10 +171,9 @@ fn receiver_that_never_answers_is_stuck_after_the_time_of_five_usual_attempts() 
 fn switch_of_a_missing_receiver_is_silent() {
     let state = state(&[("shop", "pager")], &[]);
     assert!(checked(&state, &switch("shop", "pager")).is_ok());
-    assert!(
-        checked(&state, &switch("shop", "pagr"))
-            .is_err_and(|why| why.contains("receiver pagr does not exist in namespace shop"))
-    );
+    assert!(checked(&state, &switch("shop", "pagr")).is_err_and(|why| {
+        why.to_string().contains("receiver pagr does not exist in namespace shop")
+    }));
 }
 
 #[test]

@@ -15,6 +15,8 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use probity_error::Error;
+
 use self::timeline::Timeline;
 use crate::helper::CellPlan;
 use crate::job::Journey;
@@ -36,7 +38,7 @@ pub(crate) fn run(
     journey: &Journey,
     proxy: SocketAddr,
     plan: &CellPlan,
-) -> Result<Report, String> {
+) -> Result<Report, Error> {
     let last_moment = Instant::now() + run.job.timeout + START_TIME_MAX;
     let memory_kills = system::count_memory_kills();
     let unprepared = |error| format!("cannot copy the project {}: {error}", journey.dir.display());
@@ -62,7 +64,7 @@ pub(crate) fn run(
             "Playwright took more than {START_TIME_MAX:?} outside of the tests: code outside of a \
              test hangs, or the runner's host is overloaded"
         ),
-        Err(problem) => problem,
+        Err(problem) => problem.to_string(),
     };
     let (mut report, files) = watch.timeline.conclude(early_end)?;
     if was_stopped {
@@ -70,7 +72,7 @@ pub(crate) fn run(
     }
     if let Some(failure) = &report.failure {
         if failure.error.contains(" crashed") && system::count_memory_kills() != memory_kills {
-            return Err("the page has crashed: give the runner's host more memory".to_owned());
+            return Err("the page has crashed: give the runner's host more memory".into());
         }
         let mut attach = |name: &str, path: Option<&Path>, bytes_max| {
             read_evidence(path, bytes_max).unwrap_or_else(|reason| {
@@ -101,7 +103,7 @@ impl Watch<'_> {
         process: &mut Process,
         folder: &Path,
         mut last_moment: Instant,
-    ) -> Result<End, String> {
+    ) -> Result<End, Error> {
         while Instant::now() < last_moment {
             let end = process.wait_until(Instant::now() + TICK);
             self.read_events();
@@ -109,7 +111,7 @@ impl Watch<'_> {
                 return Ok(end);
             }
             if self.timeline.expire(self.last_event.elapsed()) {
-                fs::write(folder.join(setup::TIME_UP), "").map_err(|error| error.to_string())?;
+                fs::write(folder.join(setup::TIME_UP), "").map_err(Error::from_source)?;
                 last_moment =
                     (last_moment + EVIDENCE_TIME_MAX).min(Instant::now() + TEARDOWN_TIME_MAX);
             }
@@ -128,14 +130,14 @@ impl Watch<'_> {
     }
 }
 
-fn read_evidence(path: Option<&Path>, bytes_max: usize) -> Result<Vec<u8>, String> {
+fn read_evidence(path: Option<&Path>, bytes_max: usize) -> Result<Vec<u8>, Error> {
     let path = path.filter(|path| path.is_file()).ok_or("Playwright could not make one")?;
     let mut data = Vec::new();
     File::open(path)
         .and_then(|file| file.take(bytes_max as u64 + 1).read_to_end(&mut data))
-        .map_err(|error| error.to_string())?;
+        .map_err(Error::from_source)?;
     if data.len() > bytes_max {
-        return Err(format!("it is larger than {} MiB", bytes_max >> 20));
+        return Err(format!("it is larger than {} MiB", bytes_max >> 20).into());
     }
     Ok(data)
 }

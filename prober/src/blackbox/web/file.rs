@@ -7,8 +7,9 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
+use probity_error::{Context, Error};
 use probity_resources::choose;
-use serde::de::Error;
+use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 
 /// The response headers that the file can set.
@@ -150,12 +151,12 @@ impl WebConfig {
     }
 }
 
-type Parsed = Result<Arc<WebConfig>, String>;
+type Parsed = Result<Arc<WebConfig>, Error>;
 
 /// The file, with what its last text meant.
 pub(super) struct WebFile {
     path: PathBuf,
-    last: Mutex<Option<(Result<String, String>, Parsed)>>,
+    last: Mutex<Option<(Result<String, Error>, Parsed)>>,
 }
 
 impl fmt::Debug for WebFile {
@@ -176,16 +177,19 @@ impl WebFile {
     /// The present content. A change that breaks the file is logged once.
     pub(super) fn current(&self) -> Parsed {
         let name = self.path.display();
-        let text =
-            probity_rpc::yaml::read(&self.path).map_err(|e| format!("cannot read {name}: {e}"));
+        let text = probity_rpc::yaml::read(&self.path).context(format_args!("cannot read {name}"));
         let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((_, parsed)) = last.as_ref().filter(|(known, _)| *known == text) {
             return parsed.clone();
         }
-        let parse = |text: String| WebConfig::parse(&text).map_err(|e| format!("{name}:{e}"));
+        let parse =
+            |text: String| WebConfig::parse(&text).map_err(|e| format!("{name}:{e}").into());
         let parsed = text.clone().and_then(parse).map(Arc::new);
         if let (Some(_), Err(error)) = (&*last, &parsed) {
-            tracing::error!(error, "the web configuration is broken; rejecting all requests");
+            tracing::error!(
+                error = error.to_string(),
+                "the web configuration is broken; rejecting all requests"
+            );
         }
         *last = Some((text, parsed.clone()));
         parsed

@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use axum::{Router, middleware};
 use futures_util::future::BoxFuture;
+use probity_error::Error;
 use probity_server::connections::Connections;
 use probity_server::listen::{ServerTls, incoming};
 use tokio::net::TcpListener;
@@ -42,7 +43,7 @@ pub struct Web {
 
 impl Web {
     /// Checks the options, and reads their files.
-    pub fn new(options: WebOptions) -> Result<Web, String> {
+    pub fn new(options: WebOptions) -> Result<Web, Error> {
         let file = options.config_file.map(WebFile::new).map(Arc::new);
         Ok(Web {
             prefix: Arc::new(Prefix::new(&options.external_url, &options.route_prefix)?),

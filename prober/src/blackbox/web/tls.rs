@@ -5,6 +5,7 @@ use std::fmt;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use probity_error::{Context, Error};
 use probity_server::listen::TlsSource;
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms, ring};
@@ -13,7 +14,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{
-    CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore, ServerConfig,
+    CertificateError, DigitallySignedStruct, DistinguishedName, RootCertStore, ServerConfig,
     SignatureScheme, SupportedCipherSuite,
 };
 use x509_parser::extensions::GeneralName;
@@ -26,7 +27,7 @@ const PEM_BYTES_MAX: u64 = 4 << 20;
 /// The server's TLS configuration. It follows the files, and outlasts a change that breaks them.
 pub(super) struct Certificates {
     file: Arc<WebFile>,
-    last: Mutex<(Result<TlsSection, String>, Arc<ServerConfig>)>,
+    last: Mutex<(Result<TlsSection, Error>, Arc<ServerConfig>)>,
 }
 
 impl fmt::Debug for Certificates {
@@ -37,7 +38,7 @@ impl fmt::Debug for Certificates {
 
 impl Certificates {
     /// Returns `None` if the file does not ask for TLS.
-    pub(super) fn new(file: Arc<WebFile>) -> Result<Option<Certificates>, String> {
+    pub(super) fn new(file: Arc<WebFile>) -> Result<Option<Certificates>, Error> {
         let section = read_section(&file)?;
         let texts = [&section.cert, &section.key, &section.client_ca];
         if texts.iter().all(|text| text.is_none()) && section.client_auth_type.is_none() {
@@ -57,7 +58,10 @@ impl TlsSource for Certificates {
             match section.clone().and_then(|section| server_config(&section)) {
                 Ok(config) => last.1 = config,
                 Err(error) => {
-                    tracing::warn!(error, "cannot use the changed TLS files; keeping the old ones")
+                    tracing::warn!(
+                        error = error.to_string(),
+                        "cannot use the changed TLS files; keeping the old ones"
+                    )
                 }
             }
             last.0 = section;
@@ -67,7 +71,7 @@ impl TlsSource for Certificates {
 }
 
 /// Returns the section, with the content of each file in place of the text that it stands for.
-fn read_section(file: &WebFile) -> Result<TlsSection, String> {
+fn read_section(file: &WebFile) -> Result<TlsSection, Error> {
     let mut section = file.current()?.tls_server_config.clone().unwrap_or_default();
     for (text, path) in [
         (&mut section.cert, &section.cert_file),
@@ -78,7 +82,7 @@ fn read_section(file: &WebFile) -> Result<TlsSection, String> {
         if let Some(path) = path.as_ref().filter(|path| !path.is_empty()) {
             let path = file.path().with_file_name("").join(path);
             let read = probity_input::text::read_file(&path, PEM_BYTES_MAX);
-            *text = Some(read.map_err(|e| format!("cannot read {}: {e}", path.display()))?);
+            *text = Some(read.context(format_args!("cannot read {}", path.display()))?);
         }
     }
     Ok(section)
@@ -89,7 +93,7 @@ fn certificates(pem: &str, key: &str) -> Result<Vec<CertificateDer<'static>>, St
     found.ok().filter(|all| !all.is_empty()).ok_or_else(|| format!("{key} has no PEM certificate"))
 }
 
-fn server_config(section: &TlsSection) -> Result<Arc<ServerConfig>, String> {
+fn server_config(section: &TlsSection) -> Result<Arc<ServerConfig>, Error> {
     let chain = certificates(section.cert.as_ref().ok_or("cert_file is missing")?, "cert_file")?;
     let key = section.key.as_ref().ok_or("key_file is missing")?;
     let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).or(Err("key_file has no PEM key"))?;
@@ -100,15 +104,15 @@ fn server_config(section: &TlsSection) -> Result<Arc<ServerConfig>, String> {
     let versions: Vec<_> =
         versions.iter().filter(|v| allowed.contains(&v.0)).map(|v| v.1).collect();
     if versions.is_empty() {
-        return Err("min_version and max_version allow neither TLS12 nor TLS13".to_owned());
+        return Err("min_version and max_version allow neither TLS12 nor TLS13".into());
     }
     let provider = Arc::new(provider(section));
     let mut config = ServerConfig::builder_with_provider(provider.clone())
         .with_protocol_versions(&versions)
-        .map_err(|e| format!("cipher_suites or curve_preferences: {e}"))?
+        .context("cipher_suites or curve_preferences")?
         .with_client_cert_verifier(client_verifier(section, provider)?)
         .with_single_cert(chain, key)
-        .map_err(|e| format!("cannot use cert_file with key_file: {e}"))?;
+        .context("cannot use cert_file with key_file")?;
     config.ignore_client_order = section.prefer_server_cipher_suites.unwrap_or(true);
     config.alpn_protocols = vec![b"http/1.1".to_vec()];
     Ok(Arc::new(config))
@@ -138,15 +142,15 @@ fn provider(section: &TlsSection) -> CryptoProvider {
 fn client_verifier(
     section: &TlsSection,
     provider: Arc<CryptoProvider>,
-) -> Result<Arc<dyn ClientCertVerifier>, String> {
+) -> Result<Arc<dyn ClientCertVerifier>, Error> {
     let algorithms = provider.signature_verification_algorithms;
     let demand = section.client_auth_type.unwrap_or(ClientAuth::None);
     let chain = match demand {
         ClientAuth::None if section.client_ca.is_some() => {
-            return Err("client_ca_file needs a client_auth_type".to_owned());
+            return Err("client_ca_file needs a client_auth_type".into());
         }
         ClientAuth::None if section.client_allowed_sans.is_some() => {
-            return Err("client_allowed_sans needs a client_auth_type".to_owned());
+            return Err("client_allowed_sans needs a client_auth_type".into());
         }
         ClientAuth::None => return Ok(WebPkiClientVerifier::no_client_auth()),
         ClientAuth::Request | ClientAuth::RequireAny => None,
@@ -157,7 +161,7 @@ fn client_verifier(
                 None => rustls_native_certs::load_native_certs().certs,
             });
             let builder = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider);
-            Some(builder.build().map_err(|e| format!("client_ca_file: {e}"))?)
+            Some(builder.build().context("client_ca_file")?)
         }
     };
     let names = section.client_allowed_sans.clone();
@@ -208,7 +212,7 @@ impl ClientCertVerifier for Clients {
         leaf: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
-    ) -> Result<ClientCertVerified, Error> {
+    ) -> Result<ClientCertVerified, rustls::Error> {
         if let Some(chain) = &self.chain {
             chain.verify_client_cert(leaf, intermediates, now)?;
         }
@@ -223,7 +227,7 @@ impl ClientCertVerifier for Clients {
         message: &[u8],
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
         rustls::crypto::verify_tls12_signature(message, certificate, signed, &self.algorithms)
     }
 
@@ -232,7 +236,7 @@ impl ClientCertVerifier for Clients {
         message: &[u8],
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
         rustls::crypto::verify_tls13_signature(message, certificate, signed, &self.algorithms)
     }
 

@@ -134,13 +134,13 @@ impl<'a> Observer<'a> {
         let (begin, Commands { run, undo_by }) = (Instant::now(), self.commands);
         let mut command = match Started::fault(self.commands, Output::StandardError) {
             Ok(command) => command,
-            Err(why) => return change(FaultState::Refused, begin, why),
+            Err(why) => return change(FaultState::Refused, begin, why.to_string()),
         };
         change(FaultState::Active, begin, format!("`{}`", join(run)));
         let fails = async {
             match timeout(Duration::from_micros(self.timeout_us), command.wait()).await {
                 Ok(Ok(how)) => change(FaultState::Seen, Instant::now(), how),
-                Ok(Err(how)) => return how,
+                Ok(Err(how)) => return how.to_string(),
                 Err(_) => {
                     return format!("--timeout {} has passed", format_duration(self.timeout_us));
                 }
@@ -157,7 +157,7 @@ impl<'a> Observer<'a> {
         let (state, detail) = match command.end(undo_by, Output::StandardError).await {
             Ok(how) if failure.is_some() => (FaultState::Refused, how),
             Ok(how) => (FaultState::Undone, how),
-            Err(why) => (FaultState::Unknown, why),
+            Err(why) => (FaultState::Unknown, why.to_string()),
         };
         let failure = failure.map(|how| format!("{how}; ")).unwrap_or_default();
         change(state, undo_at, failure + &detail);

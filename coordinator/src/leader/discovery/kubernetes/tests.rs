@@ -96,7 +96,7 @@ async fn ask_for(
     };
     let found =
         query(&sources, &kubernetes, &ProbeSpec::default()).await.map(Inventory::into_targets);
-    (found, asked.lock().expect("not poisoned").clone())
+    (found.map_err(|error| error.to_string()), asked.lock().expect("not poisoned").clone())
 }
 
 #[tokio::test]
