@@ -182,14 +182,14 @@ impl Api {
         limit: Option<Duration>,
     ) -> Result<Watch, Fail> {
         let since = Instant::now();
-        let mut told = false;
+        let mut reported = false;
         loop {
             match self.watch(path).await {
                 Err(fail)
                     if fail.code == exit::UNREACHABLE
                         && limit.is_none_or(|limit| since.elapsed() < limit) =>
                 {
-                    if !std::mem::replace(&mut told, true) {
+                    if !std::mem::replace(&mut reported, true) {
                         print_err!("note: still trying: {}", fail.message);
                     }
                     tokio::time::sleep(WATCH_AGAIN).await;

@@ -51,8 +51,8 @@ fn paged(mode: &DrilledMode) -> String {
     }
 }
 
-fn told(told: &DrillReceiver) -> String {
-    let DrillReceiver { receiver, state, status, .. } = told;
+fn notified(notified: &DrillReceiver) -> String {
+    let DrillReceiver { receiver, state, status, .. } = notified;
     let mut text = match state {
         DrillReceiverState::Accepted => format!("{receiver} {}", optional(status)),
         DrillReceiverState::Worked => format!("would notify {receiver} (worked last time)"),
@@ -61,8 +61,8 @@ fn told(told: &DrillReceiver) -> String {
             format!("{receiver} is {state}")
         }
     };
-    text.extend(told.routed_to.iter().map(|to| format!(", which routes it to {to}")));
-    text.extend(told.wait_seconds.map(|wait| format!(" after a wait of {}", seconds(wait))));
+    text.extend(notified.routed_to.iter().map(|to| format!(", which routes it to {to}")));
+    text.extend(notified.wait_seconds.map(|wait| format!(" after a wait of {}", seconds(wait))));
     text
 }
 
@@ -88,7 +88,7 @@ pub(crate) fn of_one(object: &Object<Drill>) -> Vec<Line> {
             Some(why) if mode.outcome == DrillOutcome::Gap => format!("nobody: {why}"),
             Some(why) => why.clone(),
             None if mode.outcome == DrillOutcome::Survived => "the journey passes".to_owned(),
-            None => joined(mode.told.iter().map(told), ", "),
+            None => joined(mode.told.iter().map(notified), ", "),
         };
         let seen = if is_journey { optional(&mode.step) } else { time(mode, mode.seen_seconds) };
         table.row([mode.title.clone(), seen, paged(mode), last]);

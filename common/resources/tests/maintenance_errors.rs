@@ -25,7 +25,7 @@ fn spec_of(spec: &str) -> MaintenanceSpec {
 }
 
 #[test]
-fn maintenance_holds_back_notifications_unless_told_otherwise() {
+fn maintenance_holds_back_notifications_by_default() {
     let defaults = spec_of(&format!("{SELECTOR}, {SCHEDULE}"));
     let expected = MaintenanceSpec {
         names: vec!["web".to_owned()],

@@ -9,7 +9,9 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use probity_api::{ChangeReview, PageLoss, ReviewRow};
-use probity_core::review::{Difference, Doubt, Findings, Gap, Loss, Outlook, Subject, Told, Way};
+use probity_core::review::{
+    Difference, Doubt, Findings, Gap, Loss, Notified, Outlook, Subject, Way,
+};
 use probity_proto::text::shorten;
 use probity_proto::units::SECOND_US;
 use probity_proto::{ResourceKind, times, zone};
@@ -116,7 +118,9 @@ fn only_warns(found: &Difference) -> bool {
 
 fn effect(loss: Loss, found: &Difference) -> String {
     let effect = match loss {
-        Loss::Lost if found.after.told.iter().all(|told| told.is_ticket) => PAGES_NOBODY,
+        Loss::Lost if found.after.notified.iter().all(|notified| notified.is_ticket) => {
+            PAGES_NOBODY
+        }
         Loss::Lost => "would no longer page all of today's receivers",
         Loss::Doubtful => "would no longer be sure to page",
         Loss::Late => "would page too late",
@@ -173,10 +177,10 @@ fn way(way: &Way) -> String {
 
 fn outlook(outlook: &Outlook, way: &Way) -> String {
     let mut alike: BTreeMap<_, Vec<String>> = BTreeMap::new();
-    for told in &outlook.told {
-        let hours = if told.has_hours { " in its hours" } else { "" };
-        let key = (told.is_ticket, told.after_us, manner(told, way));
-        alike.entry(key).or_default().push(format!("{}{hours}", told.receiver));
+    for notified in &outlook.notified {
+        let hours = if notified.has_hours { " in its hours" } else { "" };
+        let key = (notified.is_ticket, notified.after_us, manner(notified, way));
+        alike.entry(key).or_default().push(format!("{}{hours}", notified.receiver));
     }
     let parts =
         alike.into_iter().map(|((.., how), names)| format!("{}, {how}", names.join(" and ")));
@@ -186,8 +190,8 @@ fn outlook(outlook: &Outlook, way: &Way) -> String {
     shorten(&parts.join("; "), CELL_CHARS_MAX)
 }
 
-fn manner(told: &Told, way: &Way) -> String {
-    let time = match (told.after_us + SECOND_US / 2) / SECOND_US {
+fn manner(notified: &Notified, way: &Way) -> String {
+    let time = match (notified.after_us + SECOND_US / 2) / SECOND_US {
         seconds @ ..120 => format!("{seconds} s"),
         seconds => times::duration(seconds * SECOND_US),
     };
@@ -198,19 +202,19 @@ fn manner(told: &Told, way: &Way) -> String {
     } else {
         format!("after {time}")
     };
-    let mut when = match &told.doubt {
+    let mut when = match &notified.doubt {
         None | Some(Doubt::Hours) => when,
         Some(Doubt::Chance) => "sometimes".to_owned(),
         Some(Doubt::OtherTargets) => "if enough targets fail".to_owned(),
         Some(Doubt::Secret(name)) => format!("if the unknown secret {name} exists and is allowed"),
         Some(Doubt::ForbiddenSecret(name)) => format!("only if {name}.allow permits it"),
     };
-    if told.awaits_prober {
+    if notified.awaits_prober {
         when += ", once a prober can run it again";
     }
-    when.extend(told.receiver_error.iter().map(|error| format!(" (it fails now: {error})")));
-    let when = if told.is_escalation { format!("by escalation, {when}") } else { when };
-    if told.is_ticket { format!("only as a ticket, {when}") } else { when }
+    when.extend(notified.receiver_error.iter().map(|error| format!(" (it fails now: {error})")));
+    let when = if notified.is_escalation { format!("by escalation, {when}") } else { when };
+    if notified.is_ticket { format!("only as a ticket, {when}") } else { when }
 }
 
 fn gap(gap: &Gap, way: &Way) -> String {

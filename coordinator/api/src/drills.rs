@@ -86,28 +86,28 @@ fn still_told(finding: &DrillFinding) -> Vec<String> {
     if !gaps.contains(&finding.outcome) || !finding.accepted.is_empty() {
         return Vec::new();
     }
-    let works = |told: &&DrillTold| {
-        !matches!(told.status(), Status::Broken | Status::Missing)
-            && told.onward.as_ref().is_none_or(|route| !route.is_dead_end)
+    let works = |notified: &&DrillTold| {
+        !matches!(notified.status(), Status::Broken | Status::Missing)
+            && notified.onward.as_ref().is_none_or(|route| !route.is_dead_end)
     };
-    finding.told.iter().filter(works).map(|told| told.receiver.clone()).collect()
+    finding.told.iter().filter(works).map(|notified| notified.receiver.clone()).collect()
 }
 
-fn receiver(told: &DrillTold) -> wire::DrillReceiver {
-    let is_missing = told.status() == Status::Missing;
+fn receiver(notified: &DrillTold) -> wire::DrillReceiver {
+    let is_missing = notified.status() == Status::Missing;
     wire::DrillReceiver {
-        receiver: told.receiver.clone(),
-        state: match told.status() {
+        receiver: notified.receiver.clone(),
+        state: match notified.status() {
             Status::Untested => DrillReceiverState::Untested,
             Status::Worked => DrillReceiverState::Worked,
             Status::Sending => DrillReceiverState::Sending,
             Status::Accepted => DrillReceiverState::Accepted,
             Status::Broken | Status::Missing => DrillReceiverState::Broken,
         },
-        wait_seconds: Some(drills::wait_us(told)).filter(|us| *us > 0).map(seconds_u),
-        routed_to: told.onward.as_ref().and_then(|route| text(&route.receivers)),
-        routes_error: told.onward.as_ref().and_then(|route| text(&route.error)),
-        status: Some(told.code).filter(|code| *code != 0),
-        error: text(if is_missing { "the receiver does not exist" } else { &told.error }),
+        wait_seconds: Some(drills::wait_us(notified)).filter(|us| *us > 0).map(seconds_u),
+        routed_to: notified.onward.as_ref().and_then(|route| text(&route.receivers)),
+        routes_error: notified.onward.as_ref().and_then(|route| text(&route.error)),
+        status: Some(notified.code).filter(|code| *code != 0),
+        error: text(if is_missing { "the receiver does not exist" } else { &notified.error }),
     }
 }

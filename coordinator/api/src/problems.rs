@@ -5,7 +5,7 @@ use probity_api::Problem;
 
 /// The cluster status lists at most this many problems of each kind. Further problems are only
 /// counted. Otherwise a large outage would add a line for every affected prober or check.
-pub(crate) const TOLD: usize = 20;
+pub(crate) const LISTED_MAX: usize = 20;
 
 /// Messages for the cluster status about one kind of problem, such as silent probers. It keeps the
 /// first few distinct messages, and only counts the rest.
@@ -17,19 +17,19 @@ pub(crate) struct FirstLines {
 
 impl FirstLines {
     pub(crate) fn add<P: Into<Problem>>(&mut self, line: impl FnOnce() -> P) {
-        if self.lines.len() >= TOLD {
+        if self.lines.len() >= LISTED_MAX {
             self.left += 1;
             return;
         }
         let line = line().into();
-        if !is_told(&self.lines, &line) {
+        if !is_listed(&self.lines, &line) {
             self.lines.push(line);
         }
     }
 }
 
-fn is_told(told: &[Problem], new: &Problem) -> bool {
-    told.iter().any(|problem| problem.message == new.message)
+fn is_listed(listed: &[Problem], new: &Problem) -> bool {
+    listed.iter().any(|problem| problem.message == new.message)
 }
 
 /// The problems that were found in the cluster, as messages for a person. Each kind of problem,
@@ -60,7 +60,7 @@ impl Found {
         }
     }
 
-    /// Adds a line for each of the first `TOLD` distinct problems, and one line that counts the
+    /// Adds a line for each of the first `LISTED_MAX` distinct problems, and one line that counts the
     /// rest.
     pub(crate) fn some<T, P: Into<Problem>>(
         &mut self,
@@ -69,15 +69,15 @@ impl Found {
         text: impl Fn(T) -> P,
     ) {
         let mut all = all.into_iter();
-        let mut told = 0;
+        let mut listed = 0;
         for item in all.by_ref() {
             let line = text(item).into();
-            if is_told(&self.0, &line) {
+            if is_listed(&self.0, &line) {
                 continue;
             }
             self.0.push(line);
-            told += 1;
-            if told == TOLD {
+            listed += 1;
+            if listed == LISTED_MAX {
                 break;
             }
         }
@@ -93,17 +93,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_told_is_bounded_and_told_once() {
+    fn what_is_listed_is_bounded_and_listed_once() {
         let mut found = Found::default();
         found.some(0..100_000, "checks are down", |n| format!("check {n} is down"));
         assert_eq!(
-            (found.0.len(), found.0[TOLD].message.as_str()),
-            (TOLD + 1, "99980 more checks are down")
+            (found.0.len(), found.0[LISTED_MAX].message.as_str()),
+            (LISTED_MAX + 1, "99980 more checks are down")
         );
         let (mut found, mut lines) = (Found::default(), FirstLines::default());
         [1, 1, 1, 2].iter().for_each(|n| lines.add(|| format!("receiver {n} cannot be told")));
         found.first(lines, "deliveries fail");
-        let told: Vec<String> = found.0.into_iter().map(|problem| problem.message).collect();
-        assert_eq!(told, ["receiver 1 cannot be told", "receiver 2 cannot be told"]);
+        let listed: Vec<String> = found.0.into_iter().map(|problem| problem.message).collect();
+        assert_eq!(listed, ["receiver 1 cannot be told", "receiver 2 cannot be told"]);
     }
 }

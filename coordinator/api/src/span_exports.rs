@@ -12,7 +12,7 @@ use probity_proto::units::SECOND_US;
 use probity_proto::v1::SpanExport;
 
 use crate::convert::{text, timestamp};
-use crate::problems::TOLD;
+use crate::problems::LISTED_MAX;
 
 /// How long the status mentions a drop. The metrics keep counting it.
 const DROP_SHOWN_US: u64 = 3_600 * SECOND_US;
@@ -28,7 +28,7 @@ pub(crate) fn of_members(state: &State, live: &Live<'_>) -> Vec<wire::SpanExport
         };
         describe(format!("member {}", member.name), &export, at, live.now_us)
     });
-    exports.take(TOLD).collect()
+    exports.take(LISTED_MAX).collect()
 }
 
 pub(crate) fn of_prober(live: &Live<'_>, name: &str) -> Option<wire::SpanExport> {

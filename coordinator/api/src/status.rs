@@ -15,7 +15,7 @@ use crate::broken_receivers::BrokenReceivers;
 use crate::convert::{runs, text, timestamp};
 use crate::health::Assessor;
 use crate::members::{differing_settings, member, member_name, of_members};
-use crate::problems::{FirstLines, Found, TOLD};
+use crate::problems::{FirstLines, Found, LISTED_MAX};
 use crate::scope::Scope;
 use crate::span_exports;
 use crate::survey::Survey;
@@ -66,7 +66,7 @@ pub(crate) struct Overview {
     held: FirstLines,
     alerts: FirstLines,
     alert_sum: AlertSum,
-    untold: FirstLines,
+    unlisted: FirstLines,
     receivers: BrokenReceivers,
     unconfirmed: Vec<String>,
 }
@@ -86,7 +86,7 @@ impl Overview {
             held: FirstLines::default(),
             alerts: FirstLines::default(),
             alert_sum: AlertSum::default(),
-            untold: FirstLines::default(),
+            unlisted: FirstLines::default(),
             receivers: BrokenReceivers::default(),
             unconfirmed: Vec::new(),
         }
@@ -112,7 +112,7 @@ impl Overview {
             self.sickly
                 .add(|| format!("prober {name} is unhealthy: {sick_reason}; repair its network"));
         }
-        if p.alive && self.span_exports.len() < TOLD {
+        if p.alive && self.span_exports.len() < LISTED_MAX {
             self.span_exports.extend(span_exports::of_prober(live, &p.name));
         }
     }
@@ -155,7 +155,7 @@ impl Overview {
     /// Reports the receivers that have a problem. Call this after reading the outbox.
     pub(crate) fn add_receivers(&mut self, state: &State) {
         for line in self.receivers.lines(state, &self.scope) {
-            self.untold.add(|| line);
+            self.unlisted.add(|| line);
         }
         self.unconfirmed = self.receivers.unconfirmed(state, &self.scope);
     }
@@ -195,7 +195,7 @@ pub(crate) struct Seen {
     /// The probes that have checks without a prober. Each entry is (probe, number of such checks,
     /// reason). The reason says why the first such check has no prober.
     ///
-    /// Only the first `TOLD` entries have a reason. The cluster status shows those, and merely
+    /// Only the first `LISTED_MAX` entries have a reason. The cluster status shows those, and merely
     /// counts the rest.
     pub(crate) unwatched: Vec<(String, usize, String)>,
     /// The push checks whose job cannot report.
@@ -306,17 +306,17 @@ fn without_files(state: &State, live: &Live<'_>, scope: &Scope) -> Vec<String> {
         }
     }
     let line = |(namespace, names): (String, Vec<String>)| {
-        let first = names[..names.len().min(TOLD)].join(" ");
+        let first = names[..names.len().min(LISTED_MAX)].join(" ");
         let mut line = format!(
             "no longer in the files, but active until you run `probity delete {first} -n \
              {namespace}`"
         );
-        if names.len() > TOLD {
-            line += &format!(" (and {} more)", names.len() - TOLD);
+        if names.len() > LISTED_MAX {
+            line += &format!(" (and {} more)", names.len() - LISTED_MAX);
         }
         line
     };
-    groups.into_iter().take(TOLD).map(line).collect()
+    groups.into_iter().take(LISTED_MAX).map(line).collect()
 }
 
 fn to_mute(mute: Mute) -> wire::Mute {
@@ -363,7 +363,7 @@ pub(crate) fn combine(head: Head, overview: Overview, seen: Seen, survey: Survey
     let down = seen.down - seen.standby - seen.first_down.len();
     found.counted(seen.first_broken, broken, "checks cannot be reached from some probers");
     found.counted(seen.first_down, down, "checks are down");
-    found.first(o.untold, "receivers cannot be notified");
+    found.first(o.unlisted, "receivers cannot be notified");
     found.0.extend(survey.routing);
     if let Some(halt) = &status.halt {
         found.add(format!(
@@ -381,9 +381,9 @@ pub(crate) fn combine(head: Head, overview: Overview, seen: Seen, survey: Survey
         notifications: wire::NotificationCounts { undelivered: o.receivers.count_undelivered() },
         faults: wire::FaultCounts { active: o.faults },
         runs: runs(total),
-        unconfirmed_receivers: o.unconfirmed.into_iter().take(TOLD).collect(),
+        unconfirmed_receivers: o.unconfirmed.into_iter().take(LISTED_MAX).collect(),
         span_exports: [status.span_exports, o.span_exports].concat(),
-        zone_gaps: survey.zone_gaps.into_iter().take(TOLD).collect(),
+        zone_gaps: survey.zone_gaps.into_iter().take(LISTED_MAX).collect(),
         unnotified_probes: survey.unnotified,
         degraded: found.0.iter().map(|problem| problem.message.clone()).collect(),
         problems: found.0,

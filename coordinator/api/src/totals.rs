@@ -13,7 +13,7 @@ use crate::as_of::as_of;
 use crate::checks;
 use crate::health::{self, doubted_checks};
 use crate::incremental::{IncrementalRead, StateReader, TimeSlice, run, walk};
-use crate::problems::TOLD;
+use crate::problems::LISTED_MAX;
 use crate::scope::Scope;
 use crate::status::{self, Overview, Part, Seen};
 use crate::survey::{Survey, routing_problems};
@@ -104,7 +104,7 @@ impl Seen {
                 self.down += 1;
                 if alerting::is_standby(state, check) {
                     self.standby += 1;
-                } else if self.first_down.len() < TOLD {
+                } else if self.first_down.len() < LISTED_MAX {
                     let health = health::describe(&mut self.assessor, state, check);
                     self.first_down.push(down(state, check, &health));
                 }
@@ -121,7 +121,7 @@ impl Seen {
             match self.unwatched.last_mut().filter(|(last, ..)| *last == of) {
                 Some((_, checks, _)) => *checks += 1,
                 None => {
-                    let why = if self.unwatched.len() < TOLD {
+                    let why = if self.unwatched.len() < LISTED_MAX {
                         checks::why_nobody(state, check)
                     } else {
                         String::new()
@@ -133,7 +133,7 @@ impl Seen {
             for finding in verdict::findings(state, &check.check) {
                 if let Finding::PathBroken { zones, probers } = finding {
                     self.broken += 1;
-                    if self.first_broken.len() < TOLD {
+                    if self.first_broken.len() < LISTED_MAX {
                         let zones = names::failing_pools(state, check, &probers).unwrap_or(zones);
                         self.first_broken.push(broken(check, &zones, &probers));
                     }
@@ -148,7 +148,7 @@ impl Seen {
         let fails_partly = observed == HealthState::Degraded
             || observed != HealthState::Down && !health::uncounted_zones(state, check).is_empty();
         self.partly_failing += usize::from(fails_partly);
-        if self.notes.len() == TOLD || !fails_partly && observed != HealthState::Recovering {
+        if self.notes.len() == LISTED_MAX || !fails_partly && observed != HealthState::Recovering {
             return;
         }
         let health = health::describe(&mut self.assessor, state, check);

@@ -76,7 +76,7 @@ fn only(probe: &str, reason: Reason) -> impl Fn(&str, &str) -> Option<Reason> {
 }
 
 /// The receiver, the name and the severity of each open notification.
-fn told(world: &World) -> Vec<String> {
+fn notified(world: &World) -> Vec<String> {
     let rows = world.state.outbox.iter().filter(|row| !row.resolved && !row.suppressed);
     let line = |row: &OutboxRecord| {
         let labels = &world.state.episodes.get(&row.episode).expect("its episode").labels;
@@ -90,15 +90,15 @@ fn team_hears_once_of_all_its_checks_without_results() {
     let mut world = world();
 
     run(&mut world, 50, all_but(&["web", "cart"]));
-    assert_eq!(told(&world), NOTHING);
+    assert_eq!(notified(&world), NOTHING);
     run(&mut world, 20, all_but(&["web", "cart"]));
 
-    assert_eq!(told(&world), [SHOP_IS_BLIND]);
+    assert_eq!(notified(&world), [SHOP_IS_BLIND]);
     assert_eq!(world.verdict("default/web"), Verdict::Unknown);
     run(&mut world, 600, all_but(&["web"]));
-    assert_eq!(told(&world), [SHOP_IS_BLIND]);
+    assert_eq!(notified(&world), [SHOP_IS_BLIND]);
     run(&mut world, 10, all_but(&[]));
-    assert_eq!(told(&world), NOTHING);
+    assert_eq!(notified(&world), NOTHING);
     assert_eq!(world.verdict("default/web"), Verdict::Up);
 }
 
@@ -110,7 +110,7 @@ fn lost_secret_pages_and_new_probe_without_its_secret_gives_a_ticket() {
 
         run(&mut world, 75, only(probe, Reason::SecretMissing));
 
-        assert_eq!(told(&world), [expected]);
+        assert_eq!(notified(&world), [expected]);
         let texts = world.texts(world.state.episodes.iter().next_back().expect("an episode"));
         assert!(texts["summary"].ends_with("(runs are missed: secret_missing)"), "{texts:?}");
         assert!(texts["description"].contains(&format!("an outage of {probe} ")), "{texts:?}");
@@ -127,15 +127,15 @@ fn first_suitable_prober_gets_time_for_a_result_before_a_page() {
         spec.placement.get_or_insert_default().zones = vec!["moon".to_owned()];
         world.put(vec![waiting]);
         run(&mut world, 600, all_but(&[]));
-        assert_eq!(told(&world), [TICKET]);
+        assert_eq!(notified(&world), [TICKET]);
 
         world.join("lunar", "moon");
         run(&mut world, 30, all_but(&["new"]));
-        assert_eq!(told(&world), [TICKET]);
+        assert_eq!(notified(&world), [TICKET]);
 
         run(&mut world, 60, all_but(if reports { &[] } else { &["new"] }));
-        assert_eq!(told(&world).contains(&SHOP_IS_BLIND.to_owned()), !reports);
-        assert_eq!(told(&world).is_empty(), reports);
+        assert_eq!(notified(&world).contains(&SHOP_IS_BLIND.to_owned()), !reports);
+        assert_eq!(notified(&world).is_empty(), reports);
     }
 }
 
@@ -151,10 +151,10 @@ fn later_check_notifies_again_after_five_minutes_despite_an_acknowledgement() {
     }));
 
     run(&mut world, 200, all_but(&["web", "cart"]));
-    assert_eq!(told(&world), [SHOP_IS_BLIND]);
+    assert_eq!(notified(&world), [SHOP_IS_BLIND]);
     run(&mut world, 100, all_but(&["web", "cart"]));
 
-    assert_eq!(told(&world), [SHOP_IS_BLIND; 2]);
+    assert_eq!(notified(&world), [SHOP_IS_BLIND; 2]);
     let own = world.state.episodes.prefix("default/fleet:to-shop");
     assert_eq!(own.map(|e| e.acknowledgement.is_some()).collect::<Vec<_>>(), [true, false]);
 }
@@ -185,9 +185,9 @@ fn silence_and_maintenance_hold_the_page_until_they_end() {
 
         run(&mut world, 190, all_but(&["web", "db"]));
 
-        assert_eq!(told(&world), ["data ProbityBlind critical"]);
+        assert_eq!(notified(&world), ["data ProbityBlind critical"]);
         run(&mut world, 25, all_but(&["web"]));
-        assert_eq!(told(&world), [SHOP_IS_BLIND]);
+        assert_eq!(notified(&world), [SHOP_IS_BLIND]);
     }
 }
 
@@ -204,9 +204,9 @@ fn receiver_of_several_routes_gets_one_page_and_the_teams_escalation_applies() {
 
     run(&mut world, 75, all_but(&["web"]));
 
-    assert_eq!(told(&world), ["shop ProbityBlind page"]);
+    assert_eq!(notified(&world), ["shop ProbityBlind page"]);
     run(&mut world, 60, all_but(&["web"]));
-    assert_eq!(told(&world), ["data ProbityBlind page", "shop ProbityBlind page"]);
+    assert_eq!(notified(&world), ["data ProbityBlind page", "shop ProbityBlind page"]);
 }
 
 #[test]
@@ -241,7 +241,7 @@ fn healthy_prober_decides_without_those_that_are_sick_or_have_no_results() {
             |probe, prober| if prober == "p0" { seen(probe, prober) } else { others },
         );
 
-        assert_eq!(told(&world), ["shop ProbityProbeDown critical"], "{others:?}");
+        assert_eq!(notified(&world), ["shop ProbityProbeDown critical"], "{others:?}");
     }
 }
 
@@ -257,7 +257,7 @@ fn restarts_and_flapping_probers_do_not_begin_the_wait_again() {
         run(&mut world, 15, all_but(&["web"]));
     }
 
-    assert_eq!(told(&world), [SHOP_IS_BLIND]);
+    assert_eq!(notified(&world), [SHOP_IS_BLIND]);
 }
 
 #[test]
@@ -293,9 +293,9 @@ fn outage_during_a_time_without_a_quorum_gets_one_ticket() {
         world.rows(vec![row]);
     }
 
-    assert_eq!(told(&world), ["shop ProbityPastOutage ticket"]);
+    assert_eq!(notified(&world), ["shop ProbityPastOutage ticket"]);
     run(&mut world, 920, all_but(&[]));
-    assert_eq!(told(&world), NOTHING);
+    assert_eq!(notified(&world), NOTHING);
 }
 
 #[test]
@@ -313,19 +313,19 @@ fn bad_runs_that_never_make_a_vote_leave_a_check_blind() {
     }
 
     assert!(blindness::is_blind(&world.state, "default/web"));
-    assert!(told(&world).contains(&SHOP_IS_BLIND.to_owned()));
+    assert!(notified(&world).contains(&SHOP_IS_BLIND.to_owned()));
 }
 
 #[test]
-fn blindness_after_a_resolve_is_told_as_soon_as_the_first() {
+fn blindness_after_a_resolve_is_notified_as_soon_as_the_first() {
     let mut world = world();
     run(&mut world, 75, all_but(&["web"]));
     run(&mut world, 10, all_but(&["cart"]));
-    assert_eq!(told(&world), NOTHING);
+    assert_eq!(notified(&world), NOTHING);
 
     run(&mut world, 60, all_but(&["cart"]));
 
-    assert_eq!(told(&world), [SHOP_IS_BLIND]);
+    assert_eq!(notified(&world), [SHOP_IS_BLIND]);
 }
 
 #[test]
@@ -340,7 +340,7 @@ fn held_check_does_not_hide_in_the_page_of_another() {
 
     run(&mut world, 415, all_but(&["web", "cart"]));
 
-    assert_eq!(told(&world), [SHOP_IS_BLIND; 2]);
+    assert_eq!(notified(&world), [SHOP_IS_BLIND; 2]);
 }
 
 #[test]
@@ -356,7 +356,7 @@ fn new_target_of_an_old_probe_pages_without_its_secret() {
 
     run(&mut world, 75, only("web", Reason::SecretMissing));
 
-    assert_eq!(told(&world), [SHOP_IS_BLIND]);
+    assert_eq!(notified(&world), [SHOP_IS_BLIND]);
 }
 
 #[test]
@@ -381,7 +381,7 @@ fn outage_that_alertmanager_has_missed_gets_a_ticket_that_waits_for_it() {
 
     run(&mut world, 1_000, all_but(&[]));
 
-    assert_eq!(told(&world), ["shop ProbityPastOutage ticket"]);
+    assert_eq!(notified(&world), ["shop ProbityPastOutage ticket"]);
 }
 
 #[test]
@@ -407,7 +407,7 @@ fn relapse_after_missed_runs_begins_with_its_first_bad_run() {
     world.put(vec![web]);
     let bad = Reason::ConnectRefused;
     run(&mut world, 10, only("web", bad));
-    assert_eq!(told(&world), NOTHING);
+    assert_eq!(notified(&world), NOTHING);
     world.time_us += 60 * S;
 
     for prober in PROBERS {
@@ -435,7 +435,7 @@ fn new_probers_that_only_miss_runs_do_not_hold_up_a_page() {
     });
 
     assert_eq!(world.verdict("default/web"), Verdict::Down);
-    assert_eq!(told(&world).len(), 1);
+    assert_eq!(notified(&world).len(), 1);
 }
 
 #[test]
@@ -450,7 +450,7 @@ fn check_that_loses_its_secret_just_before_another_page_is_named_in_the_next() {
             _ => Some(Reason::Good),
         });
 
-        assert_eq!(told(&world), [SHOP_IS_BLIND; 2], "{web:?}");
+        assert_eq!(notified(&world), [SHOP_IS_BLIND; 2], "{web:?}");
         let last = world.state.episodes.prefix("default/fleet:to-shop").last();
         let texts = world.texts(last.expect("an episode"));
         assert!(texts["description"].contains("an outage of cart "), "{texts:?}");
@@ -476,13 +476,13 @@ fn overload_with_a_result_now_and_then_pages_once() {
         for seconds in [80, 40, 40, 80, 80, 80] {
             run(&mut world, seconds, only("web", Reason::Overloaded));
             run(&mut world, 5, all_but(&[]));
-            assert_eq!(told(&world), [SHOP_IS_BLIND]);
+            assert_eq!(notified(&world), [SHOP_IS_BLIND]);
         }
 
         run(&mut world, 80, only("web", afterwards));
 
         let to_shop = world.state.episodes.iter().filter(|e| e.slo.starts_with("fleet:to-shop"));
-        assert_eq!((to_shop.count(), told(&world).len()), (episodes, open));
+        assert_eq!((to_shop.count(), notified(&world).len()), (episodes, open));
     }
 }
 
@@ -492,5 +492,5 @@ fn registry_without_an_answer_is_only_a_ticket() {
 
     run(&mut world, 90, only("web", Reason::RegistrationUnknown));
 
-    assert_eq!(told(&world), ["shop ProbityBlind ticket"]);
+    assert_eq!(notified(&world), ["shop ProbityBlind ticket"]);
 }

@@ -281,8 +281,8 @@ fn replaced_alert_is_not_called_resolved() {
 
     let day = stage.finish();
 
-    let told = day.timeline.iter().map(|entry| &*entry.what).filter(|w| w.starts_with("told"));
-    assert_eq!(told.collect::<Vec<_>>(), ["told_replaced"]);
+    let notified = day.timeline.iter().map(|entry| &*entry.what).filter(|w| w.starts_with("told"));
+    assert_eq!(notified.collect::<Vec<_>>(), ["told_replaced"]);
 }
 
 #[test]

@@ -300,7 +300,7 @@ fn scheduled_game_day_has_a_ticket_until_one_passes() {
             ..Default::default()
         }));
     };
-    let is_told =
+    let is_notified =
         |stage: &Stage| {
             stage.world.state.outbox.iter().any(|row| {
                 row.episode.starts_with("default/scenario:outage/failed") && !row.resolved
@@ -313,7 +313,7 @@ fn scheduled_game_day_has_a_ticket_until_one_passes() {
     };
     advance(&mut stage, None);
     stage.run(harmless(goes_down("shop", 0)));
-    assert!(!is_told(&stage), "a person has started this one");
+    assert!(!is_notified(&stage), "a person has started this one");
 
     for (plan, result) in [
         (harmless(goes_down("shop", 0)), Failed),
@@ -322,8 +322,8 @@ fn scheduled_game_day_has_a_ticket_until_one_passes() {
     ] {
         advance(&mut stage, Some(plan));
         assert_eq!(stage.finish().result(), result);
-        assert_eq!(is_told(&stage), result != Passed, "{result:?}");
+        assert_eq!(is_notified(&stage), result != Passed, "{result:?}");
     }
     stage.world.delete("Scenario", "outage");
-    assert!(!is_told(&stage), "the scenario is gone");
+    assert!(!is_notified(&stage), "the scenario is gone");
 }

@@ -63,7 +63,7 @@ fn with_lone_prober(mut world: World) -> World {
 }
 
 #[test]
-fn outage_that_a_lone_prober_saw_is_told_after_the_others_have_returned() {
+fn outage_that_a_lone_prober_saw_is_reported_after_the_others_have_returned() {
     for (returned, away_s) in [(&["p0", "p1"][..], 10), (&["p0", "p1", "p3"], 120)] {
         let mut world = with_lone_prober(world());
         returned.iter().for_each(|name| world.join(name, name));
@@ -83,7 +83,7 @@ fn outage_that_a_lone_prober_saw_is_told_after_the_others_have_returned() {
 }
 
 #[test]
-fn outage_that_ends_as_the_lone_prober_loses_the_check_is_told() {
+fn outage_that_ends_as_the_lone_prober_loses_the_check_is_reported() {
     let mut world = world_without_runs();
     ["p0", "p1", "p2"].iter().for_each(|name| world.join(name, "pool"));
     run(&mut world, 40, &["p0", "p1", "p2"]);

@@ -171,9 +171,9 @@ fn open_pages_of_each_version_last_as_long_as_their_outages() {
             start(&mut on_call);
 
             // The receivers of a restored cluster may have got a resolve after the backup.
-            let mut told = on_call.run(60);
-            told.retain(|message| way != "restore" || !message.contains(" reminder "));
-            assert_eq!(told, NOTHING, "{name}, {way}");
+            let mut notified = on_call.run(60);
+            notified.retain(|message| way != "restore" || !message.contains(" reminder "));
+            assert_eq!(notified, NOTHING, "{name}, {way}");
             on_call.break_(&[]);
             on_call.run(150);
             let resolved = pager_keys(&on_call, Stage::Resolved);

@@ -113,7 +113,7 @@ fn relapse_pages_anew_if_its_key_was_acknowledged_between_two_failures() {
 }
 
 #[test]
-fn growth_is_told_and_the_victims_of_one_cause_share_a_key() {
+fn growth_is_reported_and_the_victims_of_one_cause_share_a_key() {
     let victims = [("web", 3), ("cart", 6)].map(|(name, after)| watched(name, "a", after, &["db"]));
     let mut on_call =
         OnCall::new(by_incident(1), [victims.into(), vec![watched("db", "a", 12, &[])]].concat());

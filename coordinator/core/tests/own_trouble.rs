@@ -168,7 +168,7 @@ fn full_disk_pages_once_although_the_process_is_restarted_again_and_again() {
         sent.extend(watch_for(&mut watch, &pages, 0..5, LED));
         watch.stop();
         sent.extend(watch_for(&mut watch, &pages, 5..6, LED));
-        assert!(watch.is_told());
+        assert!(watch.is_notified());
         watch = Watch::new(watch.stored());
     }
 
@@ -209,7 +209,7 @@ fn members_that_can_send_take_turns() {
 }
 
 /// The alert, its severity and the receiver of each open notification about a member.
-fn told(world: &World) -> Vec<String> {
+fn notified(world: &World) -> Vec<String> {
     let open = world.state.outbox.iter().filter(|row| !row.suppressed && !row.resolved);
     let line = |row: &OutboxRecord| {
         let labels = &world.state.episodes.get(&row.episode).expect("an episode").labels;
@@ -230,10 +230,10 @@ fn warning_is_a_ticket_then_a_page_and_ends_with_its_member() {
 
         put_member(&mut world, MemberRecord { warnings: vec![warning], ..member(3) });
 
-        assert_eq!(told(&world), [wanted]);
+        assert_eq!(notified(&world), [wanted]);
     }
     world.apply(Op::RemoveMember(RemoveMember { id: 3 }));
-    assert_eq!(told(&world), [""; 0]);
+    assert_eq!(notified(&world), [""; 0]);
 }
 
 #[test]
@@ -249,7 +249,7 @@ fn restore_keeps_the_warnings_that_it_does_not_solve() {
         .expect("restored");
 
     world.pass(S);
-    assert_eq!(told(&world), ["ProbityFilesRefused ticket ops"]);
+    assert_eq!(notified(&world), ["ProbityFilesRefused ticket ops"]);
     let kept = &world.state.members.iter().next().expect("a member").warnings;
     assert_eq!(*kept, [warning(WarningKind::FilesRefused)]);
 }
@@ -269,7 +269,7 @@ fn only_an_additional_credential_fires_the_expiry_ticket_again() {
 
         put_member(&mut world, MemberRecord { warnings: vec![warning], ..member(3) });
 
-        assert_eq!(told(&world).pop().as_deref(), Some("ProbityCredentialExpires ticket ops"));
+        assert_eq!(notified(&world).pop().as_deref(), Some("ProbityCredentialExpires ticket ops"));
         let alert = world.state.alerts.iter().find(|alert| alert.rule == "credential-expires");
         episodes.push(alert.expect("the alert").episode.clone());
     }
@@ -292,11 +292,11 @@ fn announced_stop_holds_alerts_until_it_expires_or_is_ended() {
         announce(&mut world, 300);
         world.apply(Op::MembersSilent(MembersSilent { members: vec![3] }));
         world.pass(200 * S);
-        assert_eq!(told(&world), [""; 0]);
+        assert_eq!(notified(&world), [""; 0]);
 
         end(&mut world);
 
-        assert_eq!(told(&world), ["ProbityMemberSilent ticket ops"]);
+        assert_eq!(notified(&world), ["ProbityMemberSilent ticket ops"]);
     }
 }
 

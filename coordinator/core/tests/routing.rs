@@ -38,8 +38,8 @@ fn labels_of_a_probe_reach_its_alerts_but_built_in_ones_win() {
     let mut on_call = OnCall::new(route, resources);
     on_call.break_(&["web", "db"]);
     assert_eq!(on_call.run(20), ["chat firing web"]);
-    let told = on_call.world.state.outbox.iter().map(|row| row.delivered_revision);
-    assert_eq!(told.collect::<Vec<_>>(), [1, 1], "the first message stands for both alerts");
+    let notified = on_call.world.state.outbox.iter().map(|row| row.delivered_revision);
+    assert_eq!(notified.collect::<Vec<_>>(), [1, 1], "the first message stands for both alerts");
     let burn = on_call.world.state.episodes.iter().find(|e| e.slo == "shop").expect("an episode");
     let values = ["severity", "service", "target"].map(|l| burn.labels.get(l).map(String::as_str));
     assert_eq!(values, [Some("page"), Some("shop"), None]);

@@ -126,7 +126,7 @@ impl<'a> Handling<'a> {
     }
 
     /// Whether the alerts have resolved without any message.
-    fn has_ended_untold(&self) -> bool {
+    fn has_ended_unnotified(&self) -> bool {
         (*self.state == AlertState::Resolved || !self.receivers.is_empty())
             && self.receivers.iter().all(|delivery| delivery.resolved && delivery.suppressed)
     }
@@ -174,7 +174,7 @@ impl<'a> Handling<'a> {
         match self.held_by.first() {
             _ if self.is_accepted() => html! { "Nobody has acknowledged it." (held) },
             Some(hold) => html! { "Notifications are suppressed by " (text(&hold.what)) "." },
-            None if self.has_ended_untold() => html! { "No receiver was notified." },
+            None if self.has_ended_unnotified() => html! { "No receiver was notified." },
             None if self.receivers.is_empty() => html! { "No receiver gets it." },
             None => html! { "No receiver has been notified yet." },
         }

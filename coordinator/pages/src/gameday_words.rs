@@ -102,8 +102,8 @@ pub(crate) fn seconds_to_page(day: &GameDay) -> Option<f64> {
     if day.pages.is_some() {
         return first_page(day)?.told_after_seconds;
     }
-    let told = day.first(Delivered).or(day.first("notified".into()))?;
-    Some(told.offset_seconds - beginning(day)?.offset_seconds)
+    let notified = day.first(Delivered).or(day.first("notified".into()))?;
+    Some(notified.offset_seconds - beginning(day)?.offset_seconds)
 }
 
 /// The headline of a game day, such as `On-call was paged 40 s after the fault began.`
@@ -313,7 +313,7 @@ pub fn alert(page: &GameDayPage) -> String {
 }
 
 /// The receivers that accepted an alert.
-pub fn told(day: &GameDay, page: &GameDayPage) -> String {
+pub fn notified(day: &GameDay, page: &GameDayPage) -> String {
     match page.told_at {
         None if !page.receivers.is_empty() => {
             format!("{} had it already", page.receivers.join(", "))
@@ -336,21 +336,22 @@ mod tests {
 
     #[test]
     fn nobody_was_paged_only_if_no_alert_left() {
-        let told = GameDayPage {
+        let notified = GameDayPage {
             alert: Some("db/down".to_owned()),
             severity: Some("page".to_owned()),
             told_at: Some(Default::default()),
             told_after_seconds: Some(40.0),
             ..GameDayPage::default()
         };
-        let untold = GameDayPage { told_at: None, told_after_seconds: None, ..told.clone() };
-        let foreign = GameDayPage { alert: None, severity: None, ..told.clone() };
-        let ticket = GameDayPage { severity: Some("ticket".to_owned()), ..told.clone() };
-        let early = GameDayPage { told_after_seconds: None, ..told.clone() };
+        let unnotified =
+            GameDayPage { told_at: None, told_after_seconds: None, ..notified.clone() };
+        let foreign = GameDayPage { alert: None, severity: None, ..notified.clone() };
+        let ticket = GameDayPage { severity: Some("ticket".to_owned()), ..notified.clone() };
+        let early = GameDayPage { told_after_seconds: None, ..notified.clone() };
         for (page, pages_omitted, expected) in [
-            (Some(told), 0, "On-call was paged 40\u{a0}s after the fault began, by db/down."),
-            (Some(untold.clone()), 0, "Nobody was paged for the fault."),
-            (Some(untold), 2, "3 alerts fired."),
+            (Some(notified), 0, "On-call was paged 40\u{a0}s after the fault began, by db/down."),
+            (Some(unnotified.clone()), 0, "Nobody was paged for the fault."),
+            (Some(unnotified), 2, "3 alerts fired."),
             (Some(foreign), 0, "An alert of another namespace was sent."),
             (Some(ticket), 0, "An alert that is not urgent was sent."),
             (Some(early), 0, "An alert from before the fault was sent."),

@@ -96,12 +96,12 @@ impl Replica {
             return Ok(true);
         }
         if is(MsgRequestVote) || is(MsgRequestPreVote) {
-            let told = NotMember { applied: self.applied };
+            let notice = NotMember { applied: self.applied };
             out.messages.push(PeerMessage {
                 cluster_id: identity.cluster_id,
                 from: identity.id,
                 to: from,
-                message: Some(Peer::NotMember(told)),
+                message: Some(Peer::NotMember(notice)),
             });
         }
         Ok([MsgAppend, MsgHeartbeat, MsgSnapshot, MsgRequestVote, MsgRequestPreVote]
@@ -148,15 +148,15 @@ impl Replica {
     ///
     /// A reply is ignored if its sender has applied fewer entries than this member. The sender's
     /// list of members may then be outdated.
-    pub(crate) fn on_not_member(&mut self, told: &NotMember) -> Result<(), Fatal> {
+    pub(crate) fn on_not_member(&mut self, notice: &NotMember) -> Result<(), Fatal> {
         let led = self.raft.as_ref().is_some_and(|r| r.raft.leader_id != raft::INVALID_ID);
-        if self.joining() || led || told.applied < self.applied || told.applied > NUMBER_MAX {
+        if self.joining() || led || notice.applied < self.applied || notice.applied > NUMBER_MAX {
             return Ok(());
         }
         let elections = REMOVED_ELECTIONS * self.election_ticks();
         let forgotten = self.claim_ticks();
         if self.said_removed.record(self.ticks, elections, forgotten) {
-            return Err(Fatal::Removed { index: told.applied });
+            return Err(Fatal::Removed { index: notice.applied });
         }
         Ok(())
     }

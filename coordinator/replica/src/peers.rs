@@ -49,7 +49,7 @@ impl Replica {
             Some(Peer::Persistence(report)) => self.on_persistence_report(message.from, &report),
             Some(Peer::ClockRequest(ask)) => self.on_clock_request(message.from, &ask, out),
             Some(Peer::ClockReply(tell)) => self.on_clock_reply(message.from, &tell),
-            Some(Peer::NotMember(told)) => return self.on_not_member(&told),
+            Some(Peer::NotMember(notice)) => return self.on_not_member(&notice),
             Some(Peer::Raft(RaftMessage { snapshot: Some(manifest), .. })) => {
                 self.on_snapshot_offer(message, manifest, out);
             }

@@ -314,12 +314,12 @@ fn state_hash_matches_its_index_after_a_full_disk() {
             net.tick();
         }
         assert!(net.member(1).disk_full(), "write {after} never came");
-        let told = pair(&net);
-        ahead += usize::from(told.1 != net.member(1).state().hash());
-        assert_eq!(told, known, "write {after} failed");
+        let reported = pair(&net);
+        ahead += usize::from(reported.1 != net.member(1).state().hash());
+        assert_eq!(reported, known, "write {after} failed");
         // Compare the values from the file. The failing write may have come after the commit.
         net.until("it is back", |net| !net.member(1).disk_full());
-        assert!(pair(&net) == told || pair(&net).0 > told.0, "write {after} failed");
+        assert!(pair(&net) == reported || pair(&net).0 > reported.0, "write {after} failed");
     }
     assert!(ahead > 0, "no write failed at the end of a round of writing the state");
 }

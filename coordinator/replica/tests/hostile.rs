@@ -253,7 +253,7 @@ fn is_plausible_lie(message: &PeerMessage, status: &Status) -> bool {
     let m = match &message.message {
         Some(Peer::Raft(m)) => m,
         // A member without a leader believes this if it is repeated.
-        Some(Peer::NotMember(told)) => return told.applied >= status.applied,
+        Some(Peer::NotMember(notice)) => return notice.applied >= status.applied,
         _ => return false,
     };
     let is = |t: MessageType| m.msg_type == t as u32;
@@ -385,8 +385,8 @@ fn single_message_does_not_end_a_member() {
     for applied in [1 << 20, 1 << 63] {
         let message = Some(Peer::NotMember(NotMember { applied }));
         let cluster_id = CLUSTER.to_owned();
-        let told = PeerMessage { cluster_id, from: leader, to: follower, message };
-        net.step(follower, Input::Peer(told));
+        let notice = PeerMessage { cluster_id, from: leader, to: follower, message };
+        net.step(follower, Input::Peer(notice));
     }
     let m = RaftMessage {
         msg_type: MessageType::MsgHeartbeat as u32,
@@ -410,8 +410,8 @@ fn member_without_a_leader_believes_a_repeated_removal() {
     let tell = |net: &mut Net| {
         let message = Some(Peer::NotMember(NotMember { applied: 1 << 20 }));
         let cluster_id = CLUSTER.to_owned();
-        let told = PeerMessage { cluster_id, from: leader, to: follower, message };
-        net.step(follower, Input::Peer(told));
+        let notice = PeerMessage { cluster_id, from: leader, to: follower, message };
+        net.step(follower, Input::Peer(notice));
     };
     for _ in 0..4 {
         tell(&mut net);

@@ -404,8 +404,8 @@ mod tests {
             (single("2026-12-27", "2027-12-26", "UTC"), "longer than 31d"),
         ] {
             let refused = resolve(&mut spec, at("2026-12-23T12:00:00Z"));
-            let told = refused.as_ref().is_err_and(|error| error.message.contains(message));
-            assert!(told, "{spec:?}: {refused:?}");
+            let reported = refused.as_ref().is_err_and(|error| error.message.contains(message));
+            assert!(reported, "{spec:?}: {refused:?}");
         }
         for fine in ["0 * * * *", "0 0 * * MON-FRI", "*/30 8-12 * * *", "0 0 29 2 *"] {
             let mut spec = recurring(fine, 10 * MINUTE_US);

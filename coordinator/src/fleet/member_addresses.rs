@@ -16,15 +16,15 @@ pub(super) async fn tell(
     node: &Node,
     stream: &mpsc::Sender<Result<CoordinatorMessage, Status>>,
 ) -> Result<(), Status> {
-    let mut told = MemberAddresses::default();
+    let mut sent = MemberAddresses::default();
     loop {
         let members = node.query(|state, _| MemberAddresses {
             grpc: state.members.iter().map(|member| member.address.clone()).collect(),
             web: state.members.iter().map(|member| member.http_address.clone()).collect(),
         });
         let members = members.await.map_err(|error| Status::unavailable(error.to_string()))?;
-        if members != told {
-            told = members.clone();
+        if members != sent {
+            sent = members.clone();
             let message = CoordinatorMessage { message: Some(Message::Members(members)) };
             if stream.send(Ok(message)).await.is_err() {
                 return Ok(());

@@ -406,7 +406,7 @@ impl FleetService {
     ) -> Result<(), Status> {
         let woken = self.node.shared.fleet.listen(prober);
         let mut leadership = self.node.leadership();
-        let (mut told, mut told_halted) = (follows, None);
+        let (mut sent, mut sent_halted) = (follows, None);
         let mut ordered = FaultOrders::default();
         loop {
             let (name, trace_ppm, latched) =
@@ -417,15 +417,15 @@ impl FleetService {
                     return DesiredUpdate::FreshStart;
                 }
                 let halted = latched || state.meta().halt.is_some();
-                if !knows_changes(state, &name, told) {
+                if !knows_changes(state, &name, sent) {
                     return DesiredUpdate::Whole;
                 }
                 // A halt that this member has accepted, but that is not committed yet, has no
                 // revision. So it is compared separately.
-                if told_halted == Some(halted) && !is_news(state, &name, told) {
+                if sent_halted == Some(halted) && !is_news(state, &name, sent) {
                     return DesiredUpdate::None;
                 }
-                let set = desired_since(state, &name, told, trace_ppm);
+                let set = desired_since(state, &name, sent, trace_ppm);
                 DesiredUpdate::Changes(DesiredSet { cluster_time_us: live.now_us, halted, ..set })
             };
             let unavailable = |e: ProposeError| Status::unavailable(e.to_string());
@@ -444,7 +444,7 @@ impl FleetService {
                 return Ok(());
             }
             if let Some(mut set) = next {
-                (told, told_halted) = (set.revision, Some(set.halted));
+                (sent, sent_halted) = (set.revision, Some(set.halted));
                 let orders = ordered.begin(prober, &mut set.faults);
                 if tx.send(message(ToProber::Desired(set))).await.is_err() {
                     return Ok(());

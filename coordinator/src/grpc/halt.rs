@@ -75,7 +75,7 @@ impl OperatorService {
         let command = admitted.command(&asked.request_id, op);
         let hand_on_for = sender.as_ref().filter(|_| !admitted.forwarded);
         match self.commit_halt(id, command.clone(), hand_on_for, &asked).await {
-            Ok((committed, told_there)) => {
+            Ok((committed, notified_there)) => {
                 if !committed && fresh {
                     self.retry_in_background(id, command, sender, asked);
                 }
@@ -83,7 +83,7 @@ impl OperatorService {
                     committed,
                     all_ended_by_us,
                     // A former leader still remembers the probers that the leader has now.
-                    probers_told: if told_there > 0 { told_there } else { probers_told },
+                    probers_told: if notified_there > 0 { notified_there } else { probers_told },
                 })
             }
             Err(status)

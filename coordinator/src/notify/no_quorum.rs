@@ -141,7 +141,7 @@ pub(crate) async fn run(node: Node, notifier: Notifier, mut urgent: Urgent, data
         } else if repeating.is_empty() {
             repeating.spawn(kept_firing::run(node.clone(), notifier.clone()));
         }
-        if is_stopping && watch.is_told() {
+        if is_stopping && watch.is_notified() {
             return;
         }
         for page in due {

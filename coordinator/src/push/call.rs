@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn chats_are_told_from_the_clients_of_jobs() {
+    fn chats_are_distinguished_from_the_clients_of_jobs() {
         for (agent, wanted) in [
             ("Slackbot-LinkExpanding 1.0", true),
             ("Mozilla/5.0 (Windows NT 6.1; WOW64) SkypeUriPreview Preview/0.5", true),

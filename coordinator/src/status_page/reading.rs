@@ -206,7 +206,7 @@ fn all_news(state: &State, page: &Page) -> Vec<News> {
     }
     let mut records: Vec<_> = state.news.iter().collect();
     records.sort_by_key(|record| std::cmp::Reverse(record.at_us));
-    let mut told = BTreeSet::new();
+    let mut reported = BTreeSet::new();
     let public = records.into_iter().filter_map(|record| {
         let service = page.service_of(&record.namespace, &record.probe)?;
         if record.incident == 0 {
@@ -214,7 +214,8 @@ fn all_news(state: &State, page: &Page) -> Vec<News> {
         }
         let (incident, is_current) =
             *known.get(&record.incident).unwrap_or(&(record.incident, false));
-        (told.insert((incident, service)) || is_current).then(|| piece(record, service, is_current))
+        (reported.insert((incident, service)) || is_current)
+            .then(|| piece(record, service, is_current))
     });
     public.take(NEWS_MAX).collect()
 }

@@ -223,7 +223,7 @@ impl Growth {
         obstacle: impl Fn(&DescribeHostReply) -> Option<String>,
     ) -> Result<DescribeHostReply, Fail> {
         let deadline = Instant::now() + PATIENCE;
-        let mut told = String::new();
+        let mut reported = String::new();
         while Instant::now() < deadline {
             let why = match self.ask(address, question).await {
                 Ok(found) => match obstacle(&found) {
@@ -232,14 +232,14 @@ impl Growth {
                 },
                 Err(fail) => fail.message,
             };
-            if why != told {
+            if why != reported {
                 print_out!("waiting for {name}: {why}");
-                told = why;
+                reported = why;
             }
             // A test of the receivers connects to other people's servers.
             tokio::time::sleep(if question.try_sending { 5 * ASK_EVERY } else { ASK_EVERY }).await;
         }
-        Err(Fail::no(format!("{name} is not ready: {told}; the same command continues")))
+        Err(Fail::no(format!("{name} is not ready: {reported}; the same command continues")))
     }
 }
 

@@ -18,7 +18,7 @@ pub(crate) const STEPS: &[Column<PlannedStep>] = &[
 
 /// The alerts that fired, each with its receivers in words.
 pub(crate) fn pages(day: &GameDay) -> Vec<(GameDayPage, String)> {
-    day.pages.iter().flatten().map(|page| (page.clone(), words::told(day, page))).collect()
+    day.pages.iter().flatten().map(|page| (page.clone(), words::notified(day, page))).collect()
 }
 
 pub(crate) const PAGES: &[Column<(GameDayPage, String)>] = &[
@@ -26,7 +26,7 @@ pub(crate) const PAGES: &[Column<(GameDayPage, String)>] = &[
     ("STEP", |(page, _)| optional(&page.step)),
     ("FIRED AFTER", |(page, _)| duration(page.fired_after_seconds)),
     ("TOLD AFTER", |(page, _)| duration(page.told_after_seconds)),
-    ("TOLD", |(_, told)| told.clone()),
+    ("TOLD", |(_, notified)| notified.clone()),
 ];
 
 /// The load and the steps.

@@ -60,7 +60,7 @@ fn short_inputs(entry: &Entry) -> Vec<Vec<u8>> {
 /// Runs an entry on all inputs, on a separate thread. If an input fails, returns a message that
 /// names the problem and the file in which the input was saved.
 fn find_failure(entry: &'static Entry) -> Option<String> {
-    let (told, tells) = mpsc::channel::<(String, Vec<u8>)>();
+    let (reported, tells) = mpsc::channel::<(String, Vec<u8>)>();
     let run = std::thread::spawn(move || {
         let keep = std::env::var_os("PROBITY_FUZZ_KEEP");
         let short = short_inputs(entry).into_iter().map(|input| ("short".to_owned(), input));
@@ -68,7 +68,7 @@ fn find_failure(entry: &'static Entry) -> Option<String> {
             if let Some(file) = &keep {
                 std::fs::write(file, &input).expect("the input is kept");
             }
-            if told.send((name, input.clone())).is_err() {
+            if reported.send((name, input.clone())).is_err() {
                 return;
             }
             entry.check(&input);

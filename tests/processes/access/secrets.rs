@@ -191,11 +191,11 @@ fn resources(target: SocketAddr) -> String {
 /// Waits until each probe has failed, and checks that the output about it contains no secret.
 fn check_probes(client: &Client) {
     for name in ["header", "body", "chat", "talk", "call"] {
-        let told =
+        let reported =
             client.wait_json(&format!("a bad run of {name}"), &["get", "probe", name], |p| {
                 p["status"]["runs"]["bad"].as_u64() > Some(0)
             });
-        assert_clean(name, told.to_string().as_bytes());
+        assert_clean(name, reported.to_string().as_bytes());
         let said = client.run(&["describe", "probe", name]);
         assert_clean("describe", said.out.as_bytes());
         if name == "header" {

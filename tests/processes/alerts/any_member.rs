@@ -30,13 +30,13 @@ pub(super) fn apply_outage(cluster: &Cluster, pager: &Recorder) {
     cluster.client.apply(&cluster.dir, &[pages, tickets, probe].concat());
 }
 
-pub(super) fn told(pager: &Recorder, alert: &str, status: &str) -> Vec<Value> {
+pub(super) fn notified(pager: &Recorder, alert: &str, status: &str) -> Vec<Value> {
     let all = pager.bodies().into_iter().map(|mut body| body["data"].take());
     all.filter(|data| data["labels"]["alertname"] == alert && data["status"] == status).collect()
 }
 
-pub(super) fn wait_until_told(pager: &Recorder, alert: &str, status: &str) -> Value {
-    wait_for(&format!("{alert} {status}"), || told(pager, alert, status).pop())
+pub(super) fn wait_until_notified(pager: &Recorder, alert: &str, status: &str) -> Value {
+    wait_for(&format!("{alert} {status}"), || notified(pager, alert, status).pop())
 }
 
 pub(super) fn transfer(cluster: &Cluster, to: &str) {
@@ -78,7 +78,7 @@ fn leader_that_reaches_neither_the_pager_nor_the_switch_hands_over() {
 
     apply_outage(&cluster, &pager);
 
-    wait_until_told(&pager, "ProbityProbeDown", "firing");
+    wait_until_notified(&pager, "ProbityProbeDown", "firing");
     let beats = switch.count("/");
     wait_for("more heartbeats", || (switch.count("/") > beats + 2).then_some(()));
 }
@@ -94,7 +94,7 @@ fn follower_sends_for_the_leader_and_the_heartbeat_needs_an_urgent_receiver() {
 
     apply_outage(&cluster, &pager);
 
-    wait_until_told(&pager, "ProbityProbeDown", "firing");
+    wait_until_notified(&pager, "ProbityProbeDown", "firing");
     let names_c1 = |status: &Value| status.to_string().contains("pager cannot be notified by c1");
     cluster.client.wait_json("the broken way", &["status"], names_c1);
     let beats = switch.count("/");
@@ -127,7 +127,7 @@ fn last_member_pages_after_the_announced_stop_and_resolves_after_a_restart() {
     cluster.run(last);
 
     std::thread::sleep(Duration::from_secs(55));
-    let page = wait_until_told(&pager, "ProbityNoQuorum", "firing");
+    let page = wait_until_notified(&pager, "ProbityNoQuorum", "firing");
     assert!(announced.elapsed() >= Duration::from_secs(74), "it paged during the stop");
     assert!(page.to_string().contains(&format!("c{} reaches no majority", last + 1)), "{page}");
     cluster.server(last).wait_for_line("this member reaches no majority");
@@ -135,7 +135,7 @@ fn last_member_pages_after_the_announced_stop_and_resolves_after_a_restart() {
     cluster.server(last).kill9();
     others.into_iter().chain([last]).for_each(|i| cluster.run(i));
 
-    let resolve = wait_until_told(&pager, "ProbityNoQuorum", "resolved");
+    let resolve = wait_until_notified(&pager, "ProbityNoQuorum", "resolved");
     assert_eq!(resolve["episode"], page["episode"]);
 }
 
@@ -160,7 +160,7 @@ fn members_that_are_cut_off_stay_quiet_while_a_peer_or_a_prober_vouches() {
     let _prober = cluster.spawn("e1", net.on(5, cluster.prober_command("e1", "")));
     apply_outage(&cluster, &pager);
     transfer(&cluster, "c1");
-    wait_until_told(&pager, "ProbityProbeDown", "firing");
+    wait_until_notified(&pager, "ProbityProbeDown", "firing");
 
     for (a, b) in [(3, 0), (3, 2), (3, 5), (4, 0), (4, 1), (4, 2), (4, 3)] {
         net.cut(a, b, true);
@@ -169,6 +169,6 @@ fn members_that_are_cut_off_stay_quiet_while_a_peer_or_a_prober_vouches() {
 
     // This ticket takes 90 s, and the page would take 60 s.
     std::thread::sleep(Duration::from_secs(80));
-    wait_until_told(&pager, "ProbityMemberSilent", "firing");
-    assert_eq!(told(&pager, "ProbityNoQuorum", "firing"), [Value::Null; 0]);
+    wait_until_notified(&pager, "ProbityMemberSilent", "firing");
+    assert_eq!(notified(&pager, "ProbityNoQuorum", "firing"), [Value::Null; 0]);
 }

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use super::any_member::{apply_outage, told, wait_until_told};
+use super::any_member::{apply_outage, notified, wait_until_notified};
 use crate::harness::{Cluster, Recorder, Response, answers_text, free_ports, wait_for};
 
 const DOWN: &str = "ProbityProbeDown";
@@ -53,9 +53,9 @@ fn page_is_retried_after_a_panic() {
 
     wait_until_shown(&cluster, &["alert", "undelivered"], ERROR);
     assert_contained(&mut cluster, "receiver");
-    assert_eq!(told(&pager, DOWN, "firing").len(), 0);
+    assert_eq!(notified(&pager, DOWN, "firing").len(), 0);
     panic_at(&cluster, "");
-    wait_until_told(&pager, DOWN, "firing");
+    wait_until_notified(&pager, DOWN, "firing");
 }
 
 #[test]
@@ -67,7 +67,7 @@ fn panic_in_a_task_that_an_attempt_has_started_is_contained() {
 
     apply_outage(&cluster, &pager);
 
-    wait_until_told(&pager, DOWN, "firing");
+    wait_until_notified(&pager, DOWN, "firing");
     assert_contained(&mut cluster, "connection");
 }
 
@@ -114,7 +114,7 @@ fn run_that_panics_is_missed_and_the_next_one_counts() {
     prober.wait_for_line("a panic failed one attempt");
     wait_until_counted(port, "probity_prober_contained_panics_total");
     panic_at(&cluster, "");
-    wait_until_told(&pager, DOWN, "firing");
+    wait_until_notified(&pager, DOWN, "firing");
     assert_eq!(prober.ended(), None);
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::any_member::{apply_outage, route, told, transfer, wait_until_told};
+use super::any_member::{apply_outage, notified, route, transfer, wait_until_notified};
 use crate::harness::{Cluster, Recorder, Response, free_ports, wait_for};
 
 const DOWN: &str = "ProbityProbeDown";
@@ -31,7 +31,7 @@ fn member_whose_secret_hangs_is_named_and_gets_no_turn() {
 
     let _prober = cluster.prober("e1", "");
 
-    wait_until_told(&pager, DOWN, "firing");
+    wait_until_notified(&pager, DOWN, "firing");
     let names_it = |status: &Value| status.to_string().contains("a read has hung");
     cluster.client.wait_json("the secret", &["status"], names_it);
 }
@@ -53,7 +53,7 @@ fn leader_whose_attempt_hangs_hands_over() {
 
     // The attempt has 45 s.
     std::thread::sleep(Duration::from_secs(50));
-    wait_until_told(&pager, DOWN, "firing");
+    wait_until_notified(&pager, DOWN, "firing");
 }
 
 #[test]
@@ -89,13 +89,13 @@ fn deleted_data_directories_are_a_ticket_and_then_a_page() {
     let cluster = Cluster::start(dir.path(), 3);
     apply_outage(&cluster, &pager);
     let pages = || {
-        let all = told(&pager, "ProbityStoreDeleted", "firing");
+        let all = notified(&pager, "ProbityStoreDeleted", "firing");
         all.iter().filter(|alert| alert["labels"]["severity"] == "page").count()
     };
 
     std::fs::remove_dir_all(cluster.data(2)).expect("removed");
 
-    wait_until_told(&pager, "ProbityStoreDeleted", "firing");
+    wait_until_notified(&pager, "ProbityStoreDeleted", "firing");
     assert_eq!(pages(), 0);
     let members = cluster.client.run(&["cluster", "status"]);
     assert!(members.code == 1 && members.out.contains("its files are deleted"), "{members:?}");
@@ -162,7 +162,7 @@ fn restore_resolves_the_page_about_the_quorum_and_names_the_receivers() {
     cluster.assert_equal(&[0, 1, 2]);
     [1, 2].into_iter().for_each(|i| cluster.server(i).kill9());
     std::thread::sleep(Duration::from_secs(55));
-    let page = wait_until_told(&pager, "ProbityNoQuorum", "firing");
+    let page = wait_until_notified(&pager, "ProbityNoQuorum", "firing");
     let file = dir.path().join("last.backup").display().to_string();
     let own = cluster.address(0);
     let saved = cluster.client.run(&["--server", &own, "--stale", "cluster", "backup", &file]);
@@ -176,5 +176,8 @@ fn restore_resolves_the_page_about_the_quorum_and_names_the_receivers() {
     cluster.run(0);
 
     assert!(said.err.contains("close them at default/chat, default/pager"), "{said:?}");
-    assert_eq!(wait_until_told(&pager, "ProbityNoQuorum", "resolved")["episode"], page["episode"]);
+    assert_eq!(
+        wait_until_notified(&pager, "ProbityNoQuorum", "resolved")["episode"],
+        page["episode"]
+    );
 }

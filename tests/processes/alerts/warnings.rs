@@ -1,6 +1,6 @@
 //! A member's warning is an alert, a metric and a line in `status`, and its advice ends it.
 
-use super::any_member::{route, wait_until_told};
+use super::any_member::{route, wait_until_notified};
 use crate::harness::{Cluster, Recorder, Response, answers_text, probity};
 
 fn route_all(cluster: &Cluster) -> Recorder {
@@ -27,7 +27,7 @@ fn failing_backup_and_heartbeat_give_tickets_until_they_work() {
         ("ProbityBackupFails", "backup-fails", "make that directory writable"),
         ("ProbityHeartbeatFails", "heartbeat-fails", "correct the URL"),
     ] {
-        let ticket = wait_until_told(&pager, alert, "firing");
+        let ticket = wait_until_notified(&pager, alert, "firing");
         assert_eq!(ticket["labels"]["severity"], "ticket");
         assert!(!ticket.to_string().contains("hush"), "{ticket}");
         let status = cluster.client.run(&["status"]);
@@ -39,8 +39,8 @@ fn failing_backup_and_heartbeat_give_tickets_until_they_work() {
     std::fs::remove_file(backups).expect("removed");
     let url = format!("http://{}/right", switch.address);
     std::fs::write(dir.path().join("secrets/switch"), url).expect("a file");
-    wait_until_told(&pager, "ProbityBackupFails", "resolved");
-    wait_until_told(&pager, "ProbityHeartbeatFails", "resolved");
+    wait_until_notified(&pager, "ProbityBackupFails", "resolved");
+    wait_until_notified(&pager, "ProbityHeartbeatFails", "resolved");
 }
 
 fn ca(cluster: &Cluster, words: &str) {
@@ -60,11 +60,11 @@ fn issuer_in_its_last_week_pages_until_it_is_signed_again() {
     };
 
     sign(2);
-    let page = wait_until_told(&pager, "ProbityIssuerEnds", "firing");
+    let page = wait_until_notified(&pager, "ProbityIssuerEnds", "firing");
     assert_eq!(page["labels"]["severity"], "page");
 
     sign(365);
-    wait_until_told(&pager, "ProbityIssuerEnds", "resolved");
+    wait_until_notified(&pager, "ProbityIssuerEnds", "resolved");
 }
 
 #[test]
@@ -73,7 +73,7 @@ fn root_in_its_last_month_gives_a_ticket_until_it_is_replaced() {
     let mut cluster = Cluster::builder(dir.path()).tls(&["--days", "2"]).start();
     let pager = route_all(&cluster);
 
-    let ticket = wait_until_told(&pager, "ProbityRootEnds", "firing");
+    let ticket = wait_until_notified(&pager, "ProbityRootEnds", "firing");
     assert_eq!(ticket["labels"]["severity"], "ticket");
     assert!(ticket.to_string().contains("Replace the root"), "{ticket}");
 
@@ -81,5 +81,5 @@ fn root_in_its_last_month_gives_a_ticket_until_it_is_replaced() {
     std::fs::remove_dir_all(dir.path().join("tls")).expect("removed");
     ca(&cluster, "init --coordinator c1=127.0.0.1 --admin me");
     cluster.run(0);
-    wait_until_told(&pager, "ProbityRootEnds", "resolved");
+    wait_until_notified(&pager, "ProbityRootEnds", "resolved");
 }

@@ -200,10 +200,10 @@ fn check_logs(system: &mut System) {
     for host in 0..HOSTS {
         let log = system.process(host).log();
         for (n, line) in log.lines().enumerate().filter(|(_, line)| line.contains("panicked")) {
-            let told: String = log.lines().skip(n).take(3).collect::<Vec<_>>().join(" ");
+            let reported: String = log.lines().skip(n).take(3).collect::<Vec<_>>().join(" ");
             assert!(
-                OUT_OF_MEMORY_TEXTS.iter().any(|want| told.contains(want)),
-                "host {host}: {line}\n{told}"
+                OUT_OF_MEMORY_TEXTS.iter().any(|want| reported.contains(want)),
+                "host {host}: {line}\n{reported}"
             );
         }
     }

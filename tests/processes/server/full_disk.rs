@@ -26,13 +26,13 @@ fn up_pages_about_its_full_disk_before_it_stops() {
     disk.fill();
 
     // Files that have room left in them take some more writes. Without an end, a minute passes.
-    let is_told =
+    let is_notified =
         || pager.bodies().iter().any(|body| body.to_string().contains("is full; outages"));
     let deadline = std::time::Instant::now() + std::time::Duration::from_secs(120);
-    while !is_told() && std::time::Instant::now() < deadline {
+    while !is_notified() && std::time::Instant::now() < deadline {
         std::thread::sleep(std::time::Duration::from_millis(200));
     }
-    wait_for("the page", || is_told().then_some(()));
+    wait_for("the page", || is_notified().then_some(()));
     let stored = std::fs::read(up.path("data/coordinator/no-quorum")).expect("the stored page");
     assert!(String::from_utf8_lossy(&stored).contains("pager"), "{}", server.log());
 }

@@ -217,7 +217,7 @@ mod bad_days {
     use super::*;
 
     #[test]
-    fn no_outage_goes_untold() {
+    fn no_outage_goes_unnotified() {
         assert_no_violation(run_bad_day, chosen_seeds(BAD_DAYS), "--bad-days");
     }
 }

@@ -51,8 +51,8 @@ pub(crate) struct Session {
     /// report queue, `waiting`, is full.
     unread: VecDeque<FromProber>,
     /// The newest revision of the desired set that was sent to the prober.
-    told: u64,
-    told_halted: Option<bool>,
+    sent: u64,
+    sent_halted: Option<bool>,
 }
 
 impl World {
@@ -160,12 +160,12 @@ impl World {
                     waiting: VecDeque::new(),
                     committing: false,
                     unread: VecDeque::new(),
-                    told: if hello.cluster_id == node.replica().state().meta().cluster_id {
+                    sent: if hello.cluster_id == node.replica().state().meta().cluster_id {
                         hello.desired_revision
                     } else {
                         0
                     },
-                    told_halted: None,
+                    sent_halted: None,
                 };
                 node.sessions.insert(stream, session);
                 if let Some(older) = older {
@@ -424,13 +424,13 @@ impl World {
         let halted = state.meta().halt.is_some();
         let mut changed = Vec::new();
         for (stream, session) in node.sessions.iter_mut().filter(|(_, s)| s.joined) {
-            if session.told_halted != Some(halted) || is_news(state, &session.prober, session.told)
+            if session.sent_halted != Some(halted) || is_news(state, &session.prober, session.sent)
             {
                 let set = DesiredSet {
                     cluster_time_us: now_us,
-                    ..desired_since(state, &session.prober, session.told, 0)
+                    ..desired_since(state, &session.prober, session.sent, 0)
                 };
-                (session.told, session.told_halted) = (set.revision, Some(halted));
+                (session.sent, session.sent_halted) = (set.revision, Some(halted));
                 changed.push((*stream, set));
             }
         }

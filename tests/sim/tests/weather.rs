@@ -67,7 +67,7 @@ fn each_outage_wakes_a_person_once_and_the_weather_does_not() {
             option_value(&setup),
             only.join(",")
         );
-        assert_eq!(outages.untold, 0, "untold outages in {context}");
+        assert_eq!(outages.unnotified, 0, "untold outages in {context}");
         assert!(outages.pages * 10 <= outages.events * 11, "too many pages in {context}");
         assert!(outages.early_resolves * 50 < outages.events, "early resolves in {context}");
         assert!(needless <= 1, "{needless} needless pages in {context}");
@@ -81,7 +81,7 @@ fn site_that_fails_partly_pages_once_within_ten_minutes() {
 
         let partly = score.of(Some(Kind::FailsPartly));
         let (_, worst_us) = partly.mean_and_worst_wait_us();
-        assert_eq!((partly.untold, partly.pages), (0, partly.events), "{setup:?}: {partly:?}");
+        assert_eq!((partly.unnotified, partly.pages), (0, partly.events), "{setup:?}: {partly:?}");
         assert!(worst_us <= 10 * MINUTE_US, "{setup:?}: a page came after {worst_us} us");
     }
 }
@@ -93,11 +93,11 @@ fn two_percent_of_random_failures_wake_nobody() {
     let score = score_in(case, 0, 12, &[Kind::Restart, Kind::RestartOfAll, Kind::Down]);
 
     assert_eq!(score.total().needless_pages, 0, "{:?}", score.total());
-    assert_eq!(score.outages().untold, 0, "{:?}", score.outages());
+    assert_eq!(score.outages().unnotified, 0, "{:?}", score.outages());
 }
 
 #[test]
-fn each_event_in_several_places_is_told_rightly() {
+fn each_event_in_several_places_is_notified_rightly() {
     // `FAULTS` has the other kinds.
     let in_two = [Kind::ProberJoins, Kind::FarProberJoins, Kind::LossyLine, Kind::DownInDyingZone];
     for (seed, setup, kinds) in [
@@ -155,7 +155,7 @@ fn long_interval_delays_no_page_after_the_first_bad_run() {
 
         let outages = run((setup, Climate::Usual, Monitor::ThisBuild), &period).outages();
 
-        assert_eq!(outages.untold > 0, bug.is_some(), "{minutes} min: {outages:?}");
+        assert_eq!(outages.unnotified > 0, bug.is_some(), "{minutes} min: {outages:?}");
         assert_eq!(outages.to_page_us.is_empty(), bug.is_some(), "{minutes} min: {outages:?}");
     }
 }
@@ -176,7 +176,7 @@ fn outages_that_zones_or_long_intervals_can_hide_are_reported() {
 
         let score = run((setup, Climate::Usual, Monitor::ThisBuild), &period);
 
-        if score.total().untold > 0 {
+        if score.total().unnotified > 0 {
             wrong.push(format!("{kind:?}: {:?}", score.complaints()));
         }
     }

@@ -75,11 +75,11 @@ fn inverted_probes() {
             "sameSerialAs",
         ),
     ] {
-        let told = "it is unclear which host must be unreachable (leave it out, or write one probe \
+        let reported = "it is unclear which host must be unreachable (leave it out, or write one probe \
             per host)";
         check(
             &format!("target: {target}\n{kind}\ninvert: true"),
-            &[&format!("3:9: spec.invert: an inverted probe cannot have {what}: {told}")],
+            &[&format!("3:9: spec.invert: an inverted probe cannot have {what}: {reported}")],
         );
         check(&format!("target: {target}\n{kind}\ninvert: false"), &[]);
     }

@@ -362,10 +362,10 @@ fn blindness(state: &State, found: &mut Found) {
     let discoveries = state.discoveries.iter().filter_map(|record| record.blind.as_ref());
     let overloaded = state.overloaded_checks.iter().filter_map(|record| record.blind.as_ref());
     let all = state.blind_checks.iter().chain(overloaded).chain(slos).chain(discoveries);
-    let told: u64 = all.map(|blind| blind.alerts.len() as u64).sum();
+    let reported: u64 = all.map(|blind| blind.alerts.len() as u64).sum();
     let counted: u64 = state.blind_alerts.iter().map(|alert| alert.checks).sum();
-    found.unless(told == counted, "R17", || {
-        format!("blind checks name alerts {told} times, and the alerts count {counted}")
+    found.unless(reported == counted, "R17", || {
+        format!("blind checks name alerts {reported} times, and the alerts count {counted}")
     });
 }
 

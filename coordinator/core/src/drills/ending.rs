@@ -18,7 +18,7 @@ pub(super) fn end(state: &mut State, mut drill: DrillRecord, stop: Option<DrillD
         assignments::withdraw(state, &mut copy);
     }
     for finding in &mut drill.findings {
-        finding.told.retain(|told| told.status() != Status::Sending);
+        finding.told.retain(|notified| notified.status() != Status::Sending);
         let name = records::finding_name(finding);
         let unknown = || Outcome::Unknown(stop.clone().unwrap_or_default());
         match finding.outcome.get_or_insert_with(unknown) {

@@ -56,19 +56,22 @@ pub(super) fn send(
     };
     let found = DrillFinding { told: Vec::new(), ..finding.clone() };
     let is_diverted = options.delivery() == DrillDelivery::Diverted;
-    if is_diverted && !finding.told.iter().any(|told| told.receiver == options.receiver) {
+    if is_diverted && !finding.told.iter().any(|notified| notified.receiver == options.receiver) {
         finding.told.push(DrillTold { receiver: options.receiver.clone(), ..DrillTold::default() });
     }
-    for told in &mut finding.told {
-        if told.status() == Status::Missing || is_diverted && told.receiver != options.receiver {
+    for notified in &mut finding.told {
+        if notified.status() == Status::Missing
+            || is_diverted && notified.receiver != options.receiver
+        {
             continue;
         }
-        (told.status, told.code, told.error) = (Status::Sending as i32, 0, String::new());
+        (notified.status, notified.code, notified.error) =
+            (Status::Sending as i32, 0, String::new());
         state.drill_notices.put(DrillNoticeRecord {
             row: Some(OutboxRecord {
                 episode: episode.id.clone(),
                 namespace: episode.namespace.clone(),
-                receiver: told.receiver.clone(),
+                receiver: notified.receiver.clone(),
                 revision: 1,
                 next_attempt_at_us: now,
                 ..OutboxRecord::default()
@@ -143,10 +146,14 @@ pub(crate) fn on_effects_done(state: &mut State, done: &[EffectDone]) {
             let drill = state.drills.get_mut(&path_key([&row.namespace, &notice.probe]));
             let drill = drill.filter(|drill| drill.run == notice.run);
             let finding = drill.and_then(|drill| drill.findings.get_mut(notice.finding as usize));
-            let told = finding.into_iter().flat_map(|finding| &mut finding.told);
-            for told in told.filter(|told| told.receiver == effect.receiver) {
-                told.set_status(if effect.delivered { Status::Accepted } else { Status::Broken });
-                (told.code, told.error) = (effect.status, effect.error.clone());
+            let notified = finding.into_iter().flat_map(|finding| &mut finding.told);
+            for notified in notified.filter(|notified| notified.receiver == effect.receiver) {
+                notified.set_status(if effect.delivered {
+                    Status::Accepted
+                } else {
+                    Status::Broken
+                });
+                (notified.code, notified.error) = (effect.status, effect.error.clone());
             }
             // A receiver can have processed a notification without answering.
             resolve_at(notice, now + RESOLVE_AFTER_US);

@@ -98,8 +98,8 @@ impl Paging<'_> {
             found.severity = episode.severity_text().to_owned();
             found.told.extend(self.receivers(episode));
         }
-        found.told.sort_by_key(|told| (told.receiver.clone(), is_dead_end(told)));
-        found.told.dedup_by_key(|told| told.receiver.clone());
+        found.told.sort_by_key(|notified| (notified.receiver.clone(), is_dead_end(notified)));
+        found.told.dedup_by_key(|notified| notified.receiver.clone());
         found
     }
 
@@ -109,7 +109,7 @@ impl Paging<'_> {
         found: &DrillFinding,
     ) -> Option<DrillGap> {
         // A drill that notifies the real receivers finds out by itself whether they work.
-        let fails = |told: &DrillTold| match told.status() {
+        let fails = |notified: &DrillTold| match notified.status() {
             Status::Missing => true,
             Status::Broken => self.delivery != DrillDelivery::Marked,
             Status::Untested | Status::Worked | Status::Sending | Status::Accepted => false,
@@ -141,7 +141,7 @@ impl Paging<'_> {
                 Some(receiver) => ReceiverReach::of(state, receiver, &answers),
                 None => ReceiverReach { name, exists: false, last: None, problem: None },
             };
-            DrillTold { wait_us, onward, ..told(&reach) }
+            DrillTold { wait_us, onward, ..notified(&reach) }
         };
         pages::foresee(state, episode).into_iter().map(describe).collect()
     }
@@ -157,8 +157,8 @@ impl Paging<'_> {
 }
 
 /// Whether the receiver is an Alertmanager that would notify nobody.
-pub(super) fn is_dead_end(told: &DrillTold) -> bool {
-    told.onward.as_ref().is_some_and(|route| route.is_dead_end)
+pub(super) fn is_dead_end(notified: &DrillTold) -> bool {
+    notified.onward.as_ref().is_some_and(|route| route.is_dead_end)
 }
 
 /// Says why no urgent alert fires.
@@ -175,7 +175,7 @@ fn gap_before_alert(sandbox: &Sandbox, finding: &DrillFinding) -> DrillGap {
     if has_rule && finding.zone.is_some() { DrillGap::Outvoted } else { DrillGap::NoAlert }
 }
 
-fn told(receiver: &ReceiverReach) -> DrillTold {
+fn notified(receiver: &ReceiverReach) -> DrillTold {
     let status = match (receiver.exists, receiver.failure(), &receiver.last) {
         (false, ..) => Status::Missing,
         (true, Some(_), _) => Status::Broken,

@@ -36,8 +36,8 @@ pub fn finding_name(finding: &DrillFinding) -> String {
 }
 
 /// How long an alert waits for its group, in Probity and in an Alertmanager.
-pub fn wait_us(told: &DrillTold) -> u64 {
-    told.wait_us.saturating_add(told.onward.as_ref().map_or(0, |route| route.wait_us))
+pub fn wait_us(notified: &DrillTold) -> u64 {
+    notified.wait_us.saturating_add(notified.onward.as_ref().map_or(0, |route| route.wait_us))
 }
 
 /// The time from the start of the fault until the last receiver would have the alert.

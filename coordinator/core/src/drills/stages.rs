@@ -409,8 +409,8 @@ impl Turn<'_> {
     }
 
     fn delivered(&self, copy: &DrillCopy) -> Option<Outcome> {
-        let told = &self.drill.findings[copy.finding as usize].told;
-        let any = |status| told.iter().any(|told| told.status() == status);
+        let notified = &self.drill.findings[copy.finding as usize].told;
+        let any = |status| notified.iter().any(|notified| notified.status() == status);
         let lacks_one = any(Status::Broken) || any(Status::Sending);
         if any(Status::Sending) && self.state.now() < copy.deadline_us {
             None

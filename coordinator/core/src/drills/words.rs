@@ -159,26 +159,31 @@ fn gap(
 }
 
 fn broken_receiver(namespace: &str, finding: &DrillFinding) -> (String, Option<Fix>) {
-    let is_broken = |told: &&DrillTold| matches!(told.status(), Status::Broken | Status::Missing);
-    let told = finding.told.iter().find(is_broken).cloned().unwrap_or_default();
-    let name = &told.receiver;
+    let is_broken =
+        |notified: &&DrillTold| matches!(notified.status(), Status::Broken | Status::Missing);
+    let notified = finding.told.iter().find(is_broken).cloned().unwrap_or_default();
+    let name = &notified.receiver;
     let test = format!("probity receiver test {name} -n {namespace}");
-    if told.status() == Status::Missing {
+    if notified.status() == Status::Missing {
         return (
             format!("receiver {name} does not exist"),
             fix("apply the receiver, then run", test),
         );
     }
-    (format!("receiver {name} fails: {}", told.error), fix("correct the receiver, then run", test))
+    (
+        format!("receiver {name} fails: {}", notified.error),
+        fix("correct the receiver, then run", test),
+    )
 }
 
 fn dead_end(finding: &DrillFinding) -> (String, Option<Fix>) {
-    let told = finding.told.iter().find(|told| is_dead_end(told)).cloned().unwrap_or_default();
+    let notified =
+        finding.told.iter().find(|notified| is_dead_end(notified)).cloned().unwrap_or_default();
     let route = format!(
         "{{matchers: [alertname=~Probity.*, severity={}], receiver: RECEIVER, continue: true}}",
         finding.severity
     );
-    let why = forwarding::describe(&told.receiver, &told.onward.unwrap_or_default());
+    let why = forwarding::describe(&notified.receiver, &notified.onward.unwrap_or_default());
     (why, fix("put first into route.routes of alertmanager.yml", route))
 }
 

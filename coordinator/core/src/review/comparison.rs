@@ -378,8 +378,8 @@ impl Comparison {
     }
 
     fn reaches_alertmanager(&self, new: &Judged) -> bool {
-        new.outlooks.values().flat_map(|outlook| &outlook.told).any(|told| {
-            routes::audience(&self.after.state, &new.subject.namespace, &told.receiver)
+        new.outlooks.values().flat_map(|outlook| &outlook.notified).any(|notified| {
+            routes::audience(&self.after.state, &new.subject.namespace, &notified.receiver)
                 == Some(Audience::Alertmanager)
         })
     }

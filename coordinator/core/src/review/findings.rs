@@ -110,7 +110,7 @@ impl Findings {
         for way in BTreeSet::from_iter(old.keys().chain(new.keys())) {
             let [before, mut after] = sides.map(|all| find(all, way));
             if after.is_unplaced() && !before.is_unplaced() {
-                after.told.clear();
+                after.notified.clear();
             }
             let loss = before.loss(&after, way, goals.deadline);
             let comes_or_goes = old.is_empty() || new.is_empty();

@@ -19,5 +19,5 @@ mod tokens;
 
 pub use comparison::{Comparison, Parsers, StoredProbe};
 pub use findings::{Difference, Findings, Subject};
-pub use outlook::{Doubt, Gap, Loss, Outlook, Told, Way};
+pub use outlook::{Doubt, Gap, Loss, Notified, Outlook, Way};
 pub use secrets::SecretUse;

@@ -107,7 +107,7 @@ pub enum Doubt {
 
 /// The best message that one receiver gets.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Told {
+pub struct Notified {
     /// Whether its severity wakes nobody.
     pub is_ticket: bool,
     /// Why it may not come.
@@ -149,7 +149,7 @@ impl From<Audience> for Rank {
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Outlook {
     /// Sorted by receiver.
-    pub told: Vec<Told>,
+    pub notified: Vec<Notified>,
     /// Why no receiver, or no further one, is told.
     pub gap: Option<Gap>,
 }
@@ -174,7 +174,7 @@ pub(super) enum Deadline {
 
 impl From<Gap> for Outlook {
     fn from(gap: Gap) -> Outlook {
-        Outlook { told: Vec::new(), gap: Some(gap) }
+        Outlook { notified: Vec::new(), gap: Some(gap) }
     }
 }
 
@@ -186,26 +186,27 @@ impl Outlook {
 
     /// Whether a person would notice the difference.
     pub(super) fn differs(&self, new: &Outlook, way: &Way) -> bool {
-        let is_same = |(old, new): (&Told, &Told)| {
-            *old == Told { after_us: old.after_us, ..new.clone() } && is_near(old, new, way)
+        let is_same = |(old, new): (&Notified, &Notified)| {
+            *old == Notified { after_us: old.after_us, ..new.clone() } && is_near(old, new, way)
         };
-        self.told.len() != new.told.len() || !self.told.iter().zip(&new.told).all(is_same)
+        self.notified.len() != new.notified.len()
+            || !self.notified.iter().zip(&new.notified).all(is_same)
     }
 
     /// The worst that happens to any of today's pages. One that only chance brings is not counted.
     pub(super) fn loss(&self, new: &Outlook, way: &Way, deadline: Deadline) -> Option<Loss> {
-        let of_page = |old: &Told| {
-            let successors = new.told.iter().filter(|new| self.is_successor(old, new));
+        let of_page = |old: &Notified| {
+            let successors = new.notified.iter().filter(|new| self.is_successor(old, new));
             successors.map(|new| loss_of(old, new, way, deadline)).min().unwrap_or(Some(Loss::Lost))
         };
-        let is_page = |old: &&Told| !old.is_ticket && old.doubt != Some(Doubt::Chance);
-        self.told.iter().filter(is_page).filter_map(of_page).max()
+        let is_page = |old: &&Notified| !old.is_ticket && old.doubt != Some(Doubt::Chance);
+        self.notified.iter().filter(is_page).filter_map(of_page).max()
     }
 
     /// A page can move to a new receiver that wakes as surely. A pager also stands for a chat.
-    fn is_successor(&self, old: &Told, new: &Told) -> bool {
+    fn is_successor(&self, old: &Notified, new: &Notified) -> bool {
         let is_new =
-            self.told.iter().all(|known| known.receiver != new.receiver || known.is_ticket);
+            self.notified.iter().all(|known| known.receiver != new.receiver || known.is_ticket);
         let is_louder = new.rank == Rank::Pager && old.rank < new.rank && !old.is_escalation;
         !new.is_ticket
             && new.rank >= old.rank
@@ -213,7 +214,7 @@ impl Outlook {
     }
 }
 
-fn loss_of(old: &Told, new: &Told, way: &Way, deadline: Deadline) -> Option<Loss> {
+fn loss_of(old: &Notified, new: &Notified, way: &Way, deadline: Deadline) -> Option<Loss> {
     // A temporary failure counts only if the change makes the page depend on it.
     let is_newly_blocked = new.awaits_prober && !old.awaits_prober
         || new.receiver_error.is_some() && new.receiver != old.receiver;
@@ -233,7 +234,7 @@ fn loss_of(old: &Told, new: &Told, way: &Way, deadline: Deadline) -> Option<Loss
 }
 
 /// Whether two times are equal within the error of a forecast.
-fn is_near(old: &Told, new: &Told, way: &Way) -> bool {
+fn is_near(old: &Notified, new: &Notified, way: &Way) -> bool {
     let parts = if *way == Way::Partial { 2 } else { 20 };
     old.after_us.abs_diff(new.after_us) <= old.after_us.max(new.after_us) / parts
 }
@@ -243,7 +244,7 @@ mod tests {
     use super::*;
 
     fn outlook(receivers: &str, after_us: u64) -> Outlook {
-        let told = |receiver: &str| Told {
+        let notified = |receiver: &str| Notified {
             is_ticket: false,
             doubt: None,
             after_us,
@@ -254,7 +255,7 @@ mod tests {
             receiver_error: None,
             rank: if receiver.starts_with("pager") { Rank::Pager } else { Rank::Chat },
         };
-        Outlook { told: receivers.split(' ').map(told).collect(), gap: None }
+        Outlook { notified: receivers.split(' ').map(notified).collect(), gap: None }
     }
 
     #[test]
@@ -275,7 +276,7 @@ mod tests {
     #[test]
     fn page_may_stay_with_a_failing_receiver_but_not_move_to_it() {
         let mut failing = outlook("pager", 1);
-        failing.told[0].receiver_error = Some("HTTP 500".to_owned());
+        failing.notified[0].receiver_error = Some("HTTP 500".to_owned());
         let loss = |old: &Outlook| old.loss(&failing, &Way::Down, Deadline::Written(9));
 
         assert_eq!(loss(&failing), None);

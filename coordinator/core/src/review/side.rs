@@ -11,7 +11,7 @@ use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::*;
 
 use super::muting::{self, Schedule};
-use super::outlook::{Doubt, Gap, Outlook, Rank, Told, Way};
+use super::outlook::{Doubt, Gap, Notified, Outlook, Rank, Way};
 use crate::alerting::alerts::labels::{self, Labels};
 use crate::alerting::alerts::{add_labels, definitions};
 use crate::alerting::{AlertSource, routes};
@@ -133,9 +133,9 @@ impl Side {
             }
         }
         self.state.checks.remove(&name);
-        for told in all.values_mut().flat_map(|outlook| &mut outlook.told) {
-            told.doubt = doubt.clone().or(told.doubt.take());
-            told.awaits_prober = awaits_prober;
+        for notified in all.values_mut().flat_map(|outlook| &mut outlook.notified) {
+            notified.doubt = doubt.clone().or(notified.doubt.take());
+            notified.awaits_prober = awaits_prober;
         }
         if unplaced.is_some() {
             all.values_mut().for_each(|outlook| outlook.gap.clone_from(&unplaced));
@@ -274,7 +274,7 @@ impl Side {
 
     /// Follows alerts along the routes.
     fn tell(&self, namespace: &str, alerts: impl IntoIterator<Item = Alert>) -> Outlook {
-        let mut told = Vec::new();
+        let mut notified = Vec::new();
         let mut gaps = BTreeSet::new();
         for (labels, fired_us, doubt) in alerts {
             let severity = labels.get("severity").map_or("", String::as_str);
@@ -300,7 +300,7 @@ impl Side {
                     others.iter().any(|other| self.rank(namespace, other) >= Some(rank))
                 };
                 let may_wait = has_hours && !matching.iter().all(has_stand_in);
-                told.push(Told {
+                notified.push(Notified {
                     is_ticket: !is_urgent(severity),
                     doubt: doubt.clone().or(may_wait.then_some(Doubt::Hours)),
                     after_us: fired_us + wait_us,
@@ -313,10 +313,13 @@ impl Side {
                 });
             }
         }
-        told.sort_by(|a, b| a.receiver.cmp(&b.receiver).then(a.cmp(b)));
-        told.dedup_by(|a, b| a.receiver == b.receiver);
-        let gap = gaps.pop_last().filter(|(is_urgent, _)| *is_urgent || told.is_empty());
-        Outlook { gap: gap.map(|(_, gap)| gap).or(told.is_empty().then_some(Gap::NoAlert)), told }
+        notified.sort_by(|a, b| a.receiver.cmp(&b.receiver).then(a.cmp(b)));
+        notified.dedup_by(|a, b| a.receiver == b.receiver);
+        let gap = gaps.pop_last().filter(|(is_urgent, _)| *is_urgent || notified.is_empty());
+        Outlook {
+            gap: gap.map(|(_, gap)| gap).or(notified.is_empty().then_some(Gap::NoAlert)),
+            notified,
+        }
     }
 }
 

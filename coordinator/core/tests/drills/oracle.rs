@@ -69,17 +69,17 @@ fn cause(mut bench: Bench, found: &DrillFinding) -> BTreeMap<String, i64> {
     if found.of_resolver {
         bench.probers.iter().for_each(|prober| bench.world.sick(prober, true));
     }
-    let mut told = BTreeMap::new();
+    let mut notified = BTreeMap::new();
     for second in 1..=WATCHED_S {
         bench.run(1);
         let state = &bench.world.state;
         for row in state.outbox.iter().filter(|row| outbox::due(row, state.now())) {
             if state.episodes.get(&row.episode).is_some_and(|e| e.severity_text == "page") {
-                told.entry(row.receiver.clone()).or_insert(second);
+                notified.entry(row.receiver.clone()).or_insert(second);
             }
         }
     }
-    told
+    notified
 }
 
 #[test]
@@ -114,14 +114,14 @@ fn real_failure_tells_those_whom_the_drill_names_at_its_time() {
             let real = cause(prepare(), found);
 
             assert!(
-                real.keys().eq(promised.iter().map(|told| &told.receiver)),
+                real.keys().eq(promised.iter().map(|notified| &notified.receiver)),
                 "{real:?}: {found:?}"
             );
             let tolerance_s = if mode == "partial_errors" { 100 } else { 11 };
-            for told in promised {
-                let promised_s = (found.fired_us() + drills::wait_us(told)) as i64 / S;
+            for notified in promised {
+                let promised_s = (found.fired_us() + drills::wait_us(notified)) as i64 / S;
                 assert!(
-                    (real[&told.receiver] - promised_s).abs() <= tolerance_s,
+                    (real[&notified.receiver] - promised_s).abs() <= tolerance_s,
                     "{real:?}: {found:?}"
                 );
             }

@@ -192,11 +192,12 @@ fn review_promises_no_page_that_does_not_come_and_hides_no_lost_outage() {
         let pages = |way, limit_us| Cluster::after(seed, &[old, new]).pages_within(way, limit_us);
         for difference in found.keys() {
             let is_partial = difference.way == Way::Partial;
-            let is_right = match difference.after.told.first() {
-                Some(told) if told.doubt.is_none() => {
+            let is_right = match difference.after.notified.first() {
+                Some(notified) if notified.doubt.is_none() => {
                     promises += 1;
                     // A look takes up to 5 s, and a message waits for related ones.
-                    let limit_us = if is_partial { HOUR_US } else { told.after_us as i64 + 30 * S };
+                    let limit_us =
+                        if is_partial { HOUR_US } else { notified.after_us as i64 + 30 * S };
                     pages(&difference.way, limit_us)
                 }
                 Some(_) => true,

@@ -15,7 +15,7 @@ const SIX: [&str; 6] = ["fra", "lon", "nyc", "sfo", "sin", "syd"];
 #[test]
 fn two_zones_or_half_of_them_page_and_fewer_are_a_ticket() {
     let with_up = |others: &[&'static str]| [&UP[..], others].concat();
-    for (fleet, failing, told) in [
+    for (fleet, failing, notified) in [
         (
             with_up(&["vps"]),
             &["vps"][..],
@@ -29,10 +29,10 @@ fn two_zones_or_half_of_them_page_and_fewer_are_a_ticket() {
     ] {
         let mut places = Places::healthy(&fleet, shop());
         places.fail(failing);
-        assert_told(places.run(35), &[told]);
-        assert_eq!(places.run(300), NOTHING, "{told}");
+        assert_notified(places.run(35), &[notified]);
+        assert_eq!(places.run(300), NOTHING, "{notified}");
         places.fail(&[]);
-        assert_told(places.run(220), &["RESOLVED after 5 min"]);
+        assert_notified(places.run(220), &["RESOLVED after 5 min"]);
     }
 }
 
@@ -49,12 +49,15 @@ fn ticket_pages_when_it_widens_and_does_not_keep_that_page_open() {
     places.fail(&["sin"]);
     places.run(120);
     places.fail(&["sin", "fra"]);
-    assert_told(pages(places.run(60)), &["FIRING: shop is down from fra, sin"]);
+    assert_notified(pages(places.run(60)), &["FIRING: shop is down from fra, sin"]);
     places.fail(&["sin"]);
-    let told = places.run(300);
-    assert!(told.iter().any(|text| text.starts_with("NOTICE: shop is down from sin")), "{told:?}");
+    let notified = places.run(300);
+    assert!(
+        notified.iter().any(|text| text.starts_with("NOTICE: shop is down from sin")),
+        "{notified:?}"
+    );
     places.fail(&[""]);
-    assert_told(pages(places.run(60)), &["FIRING: shop is down ("]);
+    assert_notified(pages(places.run(60)), &["FIRING: shop is down ("]);
 }
 
 #[test]
@@ -68,7 +71,7 @@ fn outage_everywhere_pages_although_one_zone_has_paged() {
         }
         assert_eq!(places.run(300), NOTHING);
         places.fail(&[""]);
-        assert_told(pages(places.run(300)), &["FIRING: shop is down ("]);
+        assert_notified(pages(places.run(300)), &["FIRING: shop is down ("]);
     }
 }
 
@@ -77,7 +80,7 @@ fn prober_that_is_replaced_as_an_outage_begins_causes_no_second_page() {
     let mut places = Places::healthy(&["fra", "sin-1"], shop());
     places.world.leave(&["sin-1"]);
     places.fail(&[""]);
-    assert_told(places.run(40), &["FIRING: shop is down ("]);
+    assert_notified(places.run(40), &["FIRING: shop is down ("]);
     places.join("sin-2");
     assert_eq!(places.run(120), NOTHING);
 }
@@ -92,7 +95,7 @@ fn silent_zone_keeps_its_failing_vote_until_its_prober_is_deleted() {
     assert_eq!(places.world.verdict(SHOP), Verdict::Down);
     places.world.apply(Op::RemoveProber(RemoveProber { name: "sin".to_owned() }));
     assert_eq!(places.world.verdict(SHOP), Verdict::Up);
-    assert_told(places.run(300), &["ENDED: shop is no longer checked from a zone"]);
+    assert_notified(places.run(300), &["ENDED: shop is no longer checked from a zone"]);
 }
 
 #[test]
@@ -102,10 +105,10 @@ fn zone_that_is_absent_for_a_minute_is_left_out() {
     places.run(60);
     places.world.leave(&["fra"]);
     assert_eq!(places.run(55), NOTHING);
-    assert_told(pages(places.run(15)), &["FIRING: shop is down from sin"]);
+    assert_notified(pages(places.run(15)), &["FIRING: shop is down from sin"]);
     places.join("fra");
     assert_eq!(places.world.verdict(SHOP), Verdict::Down, "fra has had no run yet");
-    assert_told(
+    assert_notified(
         places.run(400),
         &["NOTICE: shop is down from sin", "ENDED: shop was down from sin"],
     );
@@ -123,7 +126,7 @@ fn one_of_two_zones_pages_while_a_third_cannot_report() {
         lose(&mut places);
         places.run(100);
         places.set("sin", "", Reason::StatusMismatch);
-        assert_told(pages(places.run(40)), &["FIRING: shop is down from sin"]);
+        assert_notified(pages(places.run(40)), &["FIRING: shop is down from sin"]);
         let expected = Explanation { unit: Unit::Zones, counted: 2, failing: 1, needed: 1 };
         assert_eq!(verdict::explain(&places.world.state, SHOP), expected);
     }
@@ -144,15 +147,15 @@ fn lost_pool_is_one_message() {
 fn short_cuts_do_not_hide_an_outage() {
     let mut places = Places::healthy(&THREE, shop());
     places.fail(&["nyc", "sin"]);
-    let mut told = Vec::new();
+    let mut notified = Vec::new();
     for _ in 0..4 {
         places.world.leave(&["nyc", "sin"]);
-        told.extend(places.run(6));
+        notified.extend(places.run(6));
         places.join("nyc");
         places.join("sin");
-        told.extend(places.run(12));
+        notified.extend(places.run(12));
     }
-    assert_told(told, &["FIRING: shop is down from nyc, sin"]);
+    assert_notified(notified, &["FIRING: shop is down from nyc, sin"]);
 }
 
 #[test]
@@ -161,16 +164,16 @@ fn written_quorum_and_accepted_gap_replace_the_threshold() {
     let accepted = site("shop", |spec| {
         spec.drill.get_or_insert_default().accepted.insert("one_zone".into(), "fine".into());
     });
-    for (probe, told) in [(quorum, &["FIRING: shop is down from sin"][..]), (accepted, &[])] {
+    for (probe, notified) in [(quorum, &["FIRING: shop is down from sin"][..]), (accepted, &[])] {
         let mut places = Places::healthy(&THREE, vec![probe]);
         places.fail(&["sin"]);
-        assert_told(places.run(60), told);
+        assert_notified(places.run(60), notified);
     }
 }
 
 #[test]
 fn failure_of_all_sites_in_one_zone_is_one_page_whatever_its_reason() {
-    for (reason, mail, told) in [
+    for (reason, mail, notified) in [
         (Reason::StatusMismatch, Reason::StatusMismatch, &["FIRING"; 4][..]),
         (Reason::ConnectTimeout, Reason::Good, &["FIRING"; 3]),
         (Reason::ConnectTimeout, Reason::ConnectTimeout, &["FIRING"; 4]),
@@ -181,7 +184,7 @@ fn failure_of_all_sites_in_one_zone_is_one_page_whatever_its_reason() {
         places.set("sin", "mail", mail);
         let messages = places.messages(120);
         assert_eq!(messages.len(), 1, "{messages:?}");
-        assert_told(messages.concat(), told);
+        assert_notified(messages.concat(), notified);
         let episode = places.world.state.episodes.iter().next().expect("an alert");
         let text = &places.world.texts(episode)["description"];
         let has_hint = text.contains("from sin; its network may be the cause");
@@ -202,13 +205,13 @@ fn budget_that_burns_in_one_zone_is_a_ticket_until_the_failure_widens() {
     }
     let mut places = Places::healthy(&THREE, vec![site("shop", |s| s.alerts.clear()), objective]);
     places.fail(&["sin"]);
-    let mut told = places.run(200);
+    let mut notified = places.run(200);
     places.fail(&["sin", "fra"]);
-    told.extend(places.run(10));
+    notified.extend(places.run(10));
     places.fail(&["sin"]);
-    told.extend(places.run(60));
-    assert!(told[0].starts_with("NOTICE: shop is failing from sin"), "{told:?}");
-    assert_eq!(pages(told), NOTHING, "a stray failure elsewhere");
+    notified.extend(places.run(60));
+    assert!(notified[0].starts_with("NOTICE: shop is failing from sin"), "{notified:?}");
+    assert_eq!(pages(notified), NOTHING, "a stray failure elsewhere");
     places.fail(&[""]);
     assert_ne!(pages(places.run(45)), NOTHING);
 }
@@ -220,14 +223,14 @@ fn slowness_counts_in_the_zones_that_were_fast() {
     let probe = site("shop", |spec| spec.alerts = vec![page("slow", Condition::SlowerThan(rule))]);
     let mut places = Places::of(World::new(), &["fra", "nyc", "sin", "syd"], vec![probe]);
     places.slow = vec!["syd"];
-    assert_told(
+    assert_notified(
         places.run(300),
         &["NOTICE: zone syd does not count for 1 check: shop (always slow"],
     );
     places.slow.push("sin");
-    assert_told(places.run(150), &["NOTICE: shop is slow from sin:"]);
+    assert_notified(places.run(150), &["NOTICE: shop is slow from sin:"]);
     places.slow.push("fra");
-    assert_told(pages(places.run(150)), &["FIRING: shop is slow from fra, sin:"]);
+    assert_notified(pages(places.run(150)), &["FIRING: shop is slow from fra, sin:"]);
 }
 
 #[test]
@@ -242,7 +245,7 @@ fn silence_of_the_ticket_does_not_mute_the_page() {
     places.fail(&["sin"]);
     assert_eq!(places.run(60), NOTHING);
     places.fail(&[""]);
-    assert_told(places.run(60), &["FIRING: shop is down ("]);
+    assert_notified(places.run(60), &["FIRING: shop is down ("]);
 }
 
 #[test]
@@ -266,7 +269,7 @@ fn further_zones_do_not_lower_the_evidence_of_a_burn_alert() {
         let mut places = Places::healthy(fleet, vec![probe, policy, objective]);
         places.fail(&[""]);
         assert_eq!(places.run(39), NOTHING, "{fleet:?}");
-        assert_told(places.run(20), &["FIRING"]);
+        assert_notified(places.run(20), &["FIRING"]);
     }
 }
 
@@ -278,7 +281,7 @@ fn zone_that_falls_silent_in_a_wider_outage_leaves_a_ticket() {
     places.world.leave(&["sin"]);
     places.fail(&[]);
     let notice = "NOTICE: the state of shop is unknown: it was failing from sin";
-    assert_told(places.run(100), &[notice]);
+    assert_notified(places.run(100), &[notice]);
     places.join("sin");
     places.run(300);
     assert_eq!(places.world.state.outages.len(), 0);
@@ -299,14 +302,16 @@ fn upgrade_pages_for_the_failures_that_an_older_release_blamed_on_a_prober() {
     let mut places = Places::of(World::at_version(5), &["fra", "sin"], sites.into());
     places.run(60);
     places.set("sin", "", Reason::ConnectTimeout);
-    assert_told(places.run(120), &["NOTICE: prober sin is unhealthy"]);
+    assert_notified(places.run(120), &["NOTICE: prober sin is unhealthy"]);
     places.world.apply(Op::SetClusterVersion(SetClusterVersion { version: 6 }));
-    assert_told(pages(places.run(60)), &["FIRING"; 3]);
+    assert_notified(pages(places.run(60)), &["FIRING"; 3]);
 }
 
 #[test]
 fn relapse_everywhere_pages_although_the_page_about_some_zones_is_open() {
-    for (relapse, told) in [(&[""][..], &["FIRING: shop is down ("][..]), (&["sin", "fra"], &[])] {
+    for (relapse, notified) in
+        [(&[""][..], &["FIRING: shop is down ("][..]), (&["sin", "fra"], &[])]
+    {
         let mut places = Places::healthy(&THREE, shop());
         places.fail(&["sin", "fra"]);
         places.run(60);
@@ -314,7 +319,7 @@ fn relapse_everywhere_pages_although_the_page_about_some_zones_is_open() {
         assert_eq!(places.run(100), NOTHING);
         places.fail(relapse);
         // After a minute, any relapse pages.
-        assert_told(places.run(55), told);
+        assert_notified(places.run(55), notified);
     }
 }
 

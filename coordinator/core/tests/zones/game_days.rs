@@ -36,7 +36,7 @@ fn zone_inside_a_fault_pages_only_if_its_failure_outlasts_the_game_day() {
     places.fail(&["vps"]);
     assert_eq!(places.run(101), NOTHING);
     report(&mut places, FaultState::Undone);
-    assert_told(pages(places.run(90)), &["FIRING: shop is down from vps"]);
+    assert_notified(pages(places.run(90)), &["FIRING: shop is down from vps"]);
 }
 
 #[test]
@@ -44,7 +44,7 @@ fn zone_outside_the_fault_still_pages() {
     for failing in ["office", ""] {
         let mut places = cut_vps();
         places.fail(&[failing]);
-        let told = places.run(60);
-        assert!(told.iter().any(|heading| heading.contains("shop is down")), "{told:?}");
+        let notified = places.run(60);
+        assert!(notified.iter().any(|heading| heading.contains("shop is down")), "{notified:?}");
     }
 }

@@ -36,7 +36,7 @@ fn failure_in_a_zone_that_may_have_worked_in_the_lost_time_pages_once() {
             lose(&mut places.world);
             places.join("vps");
 
-            assert_told(pages(places.run(1_200)), &[DOUBT]);
+            assert_notified(pages(places.run(1_200)), &[DOUBT]);
             assert_eq!(places.world.account().bad, 0, "the target may be private");
         }
     }
@@ -44,7 +44,7 @@ fn failure_in_a_zone_that_may_have_worked_in_the_lost_time_pages_once() {
 
 #[test]
 fn after_a_day_only_a_prober_of_the_lost_time_raises_the_doubt() {
-    for (cluster_id, told) in [("", "NOTICE: zone vps does not count"), ("c1", DOUBT)] {
+    for (cluster_id, notified) in [("", "NOTICE: zone vps does not count"), ("c1", DOUBT)] {
         let mut places = Places::healthy(&UP, Vec::new());
         restore(&mut places.world);
         places.world.pass(25 * HOUR);
@@ -55,7 +55,7 @@ fn after_a_day_only_a_prober_of_the_lost_time_raises_the_doubt() {
         let hello = ProberHello { cluster_id: cluster_id.to_owned(), ..Default::default() };
         places.greet("vps", hello);
 
-        assert_told(places.run(200), &[told]);
+        assert_notified(places.run(200), &[notified]);
     }
 }
 
@@ -63,11 +63,11 @@ fn after_a_day_only_a_prober_of_the_lost_time_raises_the_doubt() {
 fn alert_that_fires_in_a_backup_is_sent_once_more() {
     let mut places = Places::healthy(&UP, shop());
     places.fail(&["local"]);
-    assert_told(places.run(90), &["FIRING: shop is down"]);
+    assert_notified(places.run(90), &["FIRING: shop is down"]);
 
     restore(&mut places.world);
 
-    assert_told(places.run(90), &["FIRING: shop is down"]);
+    assert_notified(places.run(90), &["FIRING: shop is down"]);
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn check_whose_only_zone_is_deleted_is_blind_and_not_down() {
     places.world.apply(Op::RemoveProber(RemoveProber { name: "office".to_owned() }));
 
     assert_eq!(places.world.state.probers.len(), 1);
-    assert_told(pages(places.run(300)), &["FIRING: Probity is missing data"]);
+    assert_notified(pages(places.run(300)), &["FIRING: Probity is missing data"]);
     let blind = places.world.state.blind_checks.get(SHOP).expect("blind");
     assert_eq!(blind.error, "it has only ever worked from office");
 }
@@ -92,13 +92,13 @@ fn revoked_zone_leaves_no_failing_vote() {
     let mut places = Places::healthy(&["fra", "nyc", "sin"], shop());
     places.world.apply(crate::invitations::recovery("t-1", "sin"));
     places.fail(&[""]);
-    assert_told(places.run(90), &["FIRING: shop is down"]);
+    assert_notified(places.run(90), &["FIRING: shop is down"]);
 
     places.world.apply(crate::invitations::revocation("t-1", invitations::WITH_PROBERS));
     places.world.leave(&["sin"]);
     places.fail(&[]);
 
-    assert_told(places.run(900), &["ENDED"]);
+    assert_notified(places.run(900), &["ENDED"]);
 }
 
 #[test]
@@ -112,8 +112,8 @@ fn flapping_link_is_one_ticket_until_it_is_stable() {
         headings.extend(places.run(75));
         assert_eq!(headings.len(), usize::from(cut >= 5), "after {cut} cuts: {headings:?}");
     }
-    assert_told(headings, &["NOTICE: prober home has lost its connection at least 5 times"]);
-    assert_told(places.run(600), &["RESOLVED"]);
+    assert_notified(headings, &["NOTICE: prober home has lost its connection at least 5 times"]);
+    assert_notified(places.run(600), &["RESOLVED"]);
 }
 
 #[test]

@@ -38,7 +38,10 @@ fn outage_that_moves_has_one_length_in_its_resolve_and_its_incident() {
     let outage = first_incident(&places.world);
     assert!(outage.length_us().abs_diff(240 * S as u64) <= 10 * S as u64, "{outage:?}");
     assert_eq!(outage.bad_runs, 18 + 12 + 24);
-    assert_told(headings, &[&format!("RESOLVED after {}: shop was down", outage.length_text())]);
+    assert_notified(
+        headings,
+        &[&format!("RESOLVED after {}: shop was down", outage.length_text())],
+    );
 }
 
 #[test]
@@ -78,7 +81,7 @@ fn failure_without_an_alert_is_dropped_with_the_latest_runs() {
 fn alert_that_ends_while_a_zone_still_fails_names_that_zone() {
     let mut places = Places::of(World::new(), &["fra", "lon"], shop());
     places.fail(&["fra", "lon"]);
-    assert_told(pages(places.run(90)), &["FIRING: shop is down"]);
+    assert_notified(pages(places.run(90)), &["FIRING: shop is down"]);
 
     places.fail(&["fra"]);
     let mut headings = places.run(600);

@@ -43,13 +43,16 @@ fn zone_counts_once_the_check_has_worked_there() {
     let mut places = Places::healthy(&UP, shop());
     places.fail(&["vps"]);
     places.join("vps");
-    assert_told(places.run(1_200), &["NOTICE: zone vps does not count for 1 check: shop (never"]);
+    assert_notified(
+        places.run(1_200),
+        &["NOTICE: zone vps does not count for 1 check: shop (never"],
+    );
     assert_eq!(places.world.account().bad, 0);
     assert_eq!(places.world.runners(SHOP).len(), 4, "three probers that count");
     places.fail(&[]);
-    assert_told(places.run(60), &["ENDED"]);
+    assert_notified(places.run(60), &["ENDED"]);
     places.fail(&["vps"]);
-    assert_told(places.run(60), &["FIRING: shop is down from vps"]);
+    assert_notified(places.run(60), &["FIRING: shop is down from vps"]);
 }
 
 #[test]
@@ -57,7 +60,7 @@ fn zones_still_count_for_a_new_address() {
     let mut places = Places::healthy(&["fra", "sin"], shop());
     places.fail(&["sin"]);
     places.world.put(vec![site("shop", |spec| spec.targets[0].address = "www.example:1".into())]);
-    assert_told(places.run(60), &["FIRING: shop is down from sin"]);
+    assert_notified(places.run(60), &["FIRING: shop is down from sin"]);
     places.world.put(vec![site("shop", |spec| spec.targets[0].address += "/health")]);
     assert_eq!(places.run(300), NOTHING);
     assert_eq!(places.world.verdict(SHOP), Verdict::Down);
@@ -75,7 +78,7 @@ fn renamed_zone_keeps_its_outage() {
     places.greet("sin", in_zone("asia"));
     assert_eq!(places.run(300), NOTHING);
     places.fail(&[]);
-    assert_told(places.run(300), &["RESOLVED"]);
+    assert_notified(places.run(300), &["RESOLVED"]);
 }
 
 #[test]
@@ -90,7 +93,7 @@ fn deleted_prober_renames_its_zone_only_if_no_other_stays_there() {
         places.world.apply(command::Op::RemoveProber(RemoveProber { name: "sin-1".to_owned() }));
         places.fail(&["sin-1"]);
         places.greet("sin-1", in_zone("asia"));
-        assert_told(places.run(200), &[expected]);
+        assert_notified(places.run(200), &[expected]);
     }
 }
 
@@ -116,7 +119,7 @@ fn check_that_works_nowhere_pages() {
     for resources in [shop(), placed(once())] {
         let mut places = Places::of(World::new(), &["fra", "nyc", "sin"], resources);
         places.fail(&[""]);
-        assert_told(places.run(60), &["FIRING: shop is down ("]);
+        assert_notified(places.run(60), &["FIRING: shop is down ("]);
     }
 }
 
@@ -134,7 +137,7 @@ fn loss_of_its_zone_makes_a_private_check_blind_and_not_down() {
         places.join("vps");
         places.run(200);
         places.world.leave(&["office"]);
-        assert_told(places.run(300), &["FIRING: Probity is missing data"]);
+        assert_notified(places.run(300), &["FIRING: Probity is missing data"]);
     }
 }
 
@@ -148,9 +151,9 @@ fn hourly_check_moves_without_a_page_when_its_zone_is_lost() {
     places.run(3_601);
     places.join("vps");
     places.world.leave(&["office"]);
-    let told = places.run(700);
-    assert!(told[0].contains("have taken over 1 check, such as shop"), "{told:?}");
-    assert_eq!(told.len(), 1, "{told:?}");
+    let notified = places.run(700);
+    assert!(notified[0].contains("have taken over 1 check, such as shop"), "{notified:?}");
+    assert_eq!(notified.len(), 1, "{notified:?}");
 }
 
 #[test]
@@ -176,7 +179,7 @@ fn good_run_counts_for_its_zone_if_it_is_reported_after_an_edit() {
     let row = places.world.next_row("sin", a.id, a.next_n, &[(1, Reason::Good)]);
     places.world.rows(vec![row]);
     places.fail(&["sin"]);
-    assert_told(places.run(60), &["FIRING: shop is down from sin"]);
+    assert_notified(places.run(60), &["FIRING: shop is down from sin"]);
 }
 
 #[test]
@@ -214,14 +217,14 @@ fn zone_has_one_ticket_until_its_probes_list_other_zones() {
     places.run(1_200);
 
     places.world.put(vec![site("nas", |_| {})]);
-    assert_told(places.run(1_200), &["NOTICE: zone vps does not count for 2 checks: nas"]);
+    assert_notified(places.run(1_200), &["NOTICE: zone vps does not count for 2 checks: nas"]);
 
     let listed =
         |spec: &mut ProbeSpec| spec.placement.get_or_insert_default().zones = vec!["office".into()];
     places.world.put(vec![site("shop", listed)]);
     assert_eq!(places.run(30), NOTHING);
     places.world.put(vec![site("nas", listed)]);
-    assert_told(places.run(30), &["ENDED"]);
+    assert_notified(places.run(30), &["ENDED"]);
 }
 
 #[test]
@@ -229,12 +232,12 @@ fn later_check_replaces_a_recent_ticket_with_the_current_list() {
     let mut places = Places::healthy(&["office"], shop());
     places.fail(&["vps"]);
     places.join("vps");
-    assert_told(places.run(200), &["NOTICE: zone vps does not count for 1 check: shop"]);
+    assert_notified(places.run(200), &["NOTICE: zone vps does not count for 1 check: shop"]);
 
     places.set("vps", "shop", Reason::Good);
     places.world.put(vec![site("nas", |_| {})]);
 
-    assert_told(places.run(420), &["NOTICE: zone vps does not count for 1 check: nas"]);
+    assert_notified(places.run(420), &["NOTICE: zone vps does not count for 1 check: nas"]);
     assert_eq!(places.run(1_200), NOTHING);
 }
 
@@ -262,12 +265,12 @@ fn target_that_became_private_moves_to_its_working_zone_and_stays_there() {
 
         places.world.put(placed(placement));
 
-        assert_told(places.run(300), &["ENDED: shop is no longer checked from a zone"]);
+        assert_notified(places.run(300), &["ENDED: shop is no longer checked from a zone"]);
         places.fail(&["office"]);
-        assert_told(places.run(60), &["FIRING"]);
+        assert_notified(places.run(60), &["FIRING"]);
         assert_eq!(places.world.runners(SHOP), ["office"]);
         places.fail(&[]);
-        assert_told(places.run(300), &["RESOLVED"]);
+        assert_notified(places.run(300), &["RESOLVED"]);
     }
 }
 
@@ -296,5 +299,5 @@ fn ticket_about_an_uncounted_zone_does_not_wait_for_three_long_intervals() {
     places.run(1_800);
     places.fail(&["vps"]);
     places.join("vps");
-    assert_told(places.run(1_000), &["NOTICE: zone vps does not count"]);
+    assert_notified(places.run(1_000), &["NOTICE: zone vps does not count"]);
 }

@@ -172,7 +172,7 @@ impl Places {
 
 /// Checks that there is one heading for each of `starts`, which begins with it.
 #[track_caller]
-pub(super) fn assert_told(headings: Vec<String>, starts: &[&str]) {
+pub(super) fn assert_notified(headings: Vec<String>, starts: &[&str]) {
     let fits = headings.iter().zip(starts).all(|(heading, start)| heading.starts_with(start));
     assert!(fits && headings.len() == starts.len(), "expected {starts:?}, got {headings:#?}");
 }

@@ -119,7 +119,7 @@ fn rollout_to_another_zone_keeps_an_outage() {
             places.fail(&[]);
             let ends = places.run(400);
             assert!(ends.iter().all(|end| !end.contains("no recovery")), "{case}: {ends:?}");
-            assert_told(ends, &["RESOLVED"]);
+            assert_notified(ends, &["RESOLVED"]);
         }
     }
 }
@@ -142,6 +142,6 @@ fn only_a_pod_of_a_new_template_takes_over_the_zone_of_removed_pods() {
         places.fail(&[""]);
         start_pod(&mut places, name, "m0", "eu");
 
-        assert_told(pages(places.run(200)), &[expected]);
+        assert_notified(pages(places.run(200)), &[expected]);
     }
 }

@@ -49,7 +49,7 @@ fn other_clusters_neither_page_nor_outvote_an_outage() {
     assert_eq!(places.run(300), NOTHING);
     assert_eq!(places.world.runners(SHOP), ["prod"]);
     places.fail(&["prod"]);
-    assert_told(places.run(90), &["FIRING: shop is down"]);
+    assert_notified(places.run(90), &["FIRING: shop is down"]);
 }
 
 #[test]
@@ -57,10 +57,10 @@ fn service_of_another_cluster_stays_where_it_first_succeeds() {
     let mut places = clusters(World::new(), |_| {});
     places.set("prod", "", Reason::DnsNxdomain);
     places.set("staging", "", Reason::DnsNxdomain);
-    assert_told(places.run(300), &["NOTICE: zone prod does not count"]);
+    assert_notified(places.run(300), &["NOTICE: zone prod does not count"]);
     places.set("staging", "", Reason::Good);
     places.set("test", "", Reason::ConnectRefused);
-    assert_told(places.run(90), &["FIRING: shop is down"]);
+    assert_notified(places.run(90), &["FIRING: shop is down"]);
     assert_eq!(places.world.runners(SHOP), ["prod", "test"]);
 }
 
@@ -75,7 +75,7 @@ fn failure_of_the_own_resolver_does_not_take_the_check_from_its_cluster() {
         assert_eq!(pages(places.run(120)), NOTHING);
     }
     places.set("test", "", Reason::ConnectRefused);
-    assert_told(pages(places.run(90)), &["FIRING: shop is down"]);
+    assert_notified(pages(places.run(90)), &["FIRING: shop is down"]);
 }
 
 #[test]
@@ -86,9 +86,9 @@ fn own_service_that_starts_late_gets_its_check_back() {
         {
             let mut places = clusters(World::new(), setting);
             places.set("prod", "", Reason::DnsNxdomain);
-            assert_told(places.run(300), &["NOTICE: zone prod does not count"]);
+            assert_notified(places.run(300), &["NOTICE: zone prod does not count"]);
             places.set("prod", "", reason);
-            assert_told(pages(places.run(90)), expected);
+            assert_notified(pages(places.run(90)), expected);
             assert_eq!(places.world.runners(SHOP), ["prod"]);
         }
     }
@@ -100,7 +100,7 @@ fn own_service_that_fails_from_its_first_run_pages() {
         for reason in [Reason::ConnectRefused, Reason::DnsTimeout, Reason::DnsNoAddress] {
             let mut places = clusters(World::new(), setting);
             places.set("prod", "", reason);
-            assert_told(places.run(90), &["FIRING: shop is down"]);
+            assert_notified(places.run(90), &["FIRING: shop is down"]);
             assert_eq!(places.world.runners(SHOP), ["prod"]);
         }
     }
@@ -111,7 +111,7 @@ fn joining_cluster_does_not_resolve_the_page() {
     let mut places = Places::of(World::new(), &["prod"], Vec::new());
     put_service(&mut places, |_| {});
     places.fail(&["prod"]);
-    assert_told(places.run(90), &["FIRING: shop is down"]);
+    assert_notified(places.run(90), &["FIRING: shop is down"]);
     invite_others(&mut places);
     assert_eq!(places.run(300), NOTHING);
     assert_eq!(places.world.verdict(SHOP), Verdict::Down);
@@ -122,7 +122,7 @@ fn headless_service_that_loses_its_pods_pages() {
     let mut places = clusters(World::new(), |_| {});
     places.run(60);
     places.set("prod", "", Reason::DnsNxdomain);
-    assert_told(places.run(90), &["FIRING: shop is down"]);
+    assert_notified(places.run(90), &["FIRING: shop is down"]);
 }
 
 #[test]
@@ -142,7 +142,7 @@ fn first_own_prober_takes_the_check_from_other_clusters() {
     assert_eq!(places.world.verdict(SHOP), Verdict::Up);
     places.fail(&["prod"]);
     places.join("prod");
-    assert_told(places.run(120), &["FIRING: shop is down"]);
+    assert_notified(places.run(120), &["FIRING: shop is down"]);
 }
 
 #[test]
@@ -161,7 +161,7 @@ fn discovered_service_pages_even_if_it_has_never_worked() {
         ..DiscoverTargets::default()
     }));
     places.fail(&["prod"]);
-    assert_told(places.run(90), &["FIRING"]);
+    assert_notified(places.run(90), &["FIRING"]);
     assert_eq!(places.world.runners("default/shop/web"), ["prod"]);
 }
 

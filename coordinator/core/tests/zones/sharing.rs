@@ -42,10 +42,10 @@ fn lasting_overload_is_one_ticket_that_names_the_namespace() {
 
     places.set("", "", Reason::Overloaded);
     let ticket = "NOTICE: prober home is overloaded: namespace retail has";
-    assert_told(overload_tickets(places.run(120)), &[ticket]);
+    assert_notified(overload_tickets(places.run(120)), &[ticket]);
 
     places.fail(&[]);
-    assert_told(overload_tickets(places.run(660)), &["RESOLVED"]);
+    assert_notified(overload_tickets(places.run(660)), &["RESOLVED"]);
 }
 
 #[test]

@@ -14,9 +14,9 @@ fn failure_that_spreads_to_two_more_zones_pages_once_more() {
     places.fail(&FIVE[..2]);
     places.run(150);
     places.fail(&FIVE[..4]);
-    assert_told(places.run(300), &["FIRING: shop is down from fra, lon, nyc, sin"]);
+    assert_notified(places.run(300), &["FIRING: shop is down from fra, lon, nyc, sin"]);
     places.fail(&[]);
-    assert_told(places.run(400), &["RESOLVED"]);
+    assert_notified(places.run(400), &["RESOLVED"]);
 }
 
 #[test]
@@ -29,10 +29,10 @@ fn failure_that_moves_is_reported_with_or_without_a_gap() {
             places.fail(&[]);
             places.run(gap_s);
             places.fail(&["lon"]);
-            assert_told(places.run(45), &[&format!("{word}: shop is down from lon")]);
+            assert_notified(places.run(45), &[&format!("{word}: shop is down from lon")]);
             assert_eq!(places.run(120), NOTHING, "{word} after {gap_s} s");
             places.fail(&[]);
-            assert_told(places.run(900), &["RESOLVED"]);
+            assert_notified(places.run(900), &["RESOLVED"]);
         }
     }
 }
@@ -45,7 +45,7 @@ fn zone_that_flaps_during_an_outage_pages_once() {
         places.fail(&FIVE[..failing]);
         headings.extend(places.run(100));
     }
-    assert_told(headings, &["FIRING: shop is down from fra, lon (", "FIRING"]);
+    assert_notified(headings, &["FIRING: shop is down from fra, lon (", "FIRING"]);
 }
 
 #[test]
@@ -62,7 +62,7 @@ fn failure_that_moves_with_an_overlap_names_its_zone_each_time() {
             places.fail(&[probers]);
             let headings = places.run(300);
             assert_eq!(headings.len(), 1, "after {overlap_s} s: {headings:?}");
-            assert_told(headings, &[&format!("FIRING: shop is down from {zone}")]);
+            assert_notified(headings, &[&format!("FIRING: shop is down from {zone}")]);
         }
     }
 }
@@ -76,7 +76,7 @@ fn failure_that_widens_again_after_a_ticket_pages_despite_an_acknowledgement() {
         }
         places.run(100);
         places.fail(&["fra", "lon"]);
-        assert_told(pages(places.run(120)), &["FIRING"]);
+        assert_notified(pages(places.run(120)), &["FIRING"]);
         if acknowledges {
             let incident = places.world.state.episodes.iter().next().expect("an alert").incident;
             let namespace = "default".to_owned();
@@ -93,7 +93,7 @@ fn failure_that_widens_again_after_a_ticket_pages_despite_an_acknowledgement() {
 
         places.fail(&["fra", "lon"]);
 
-        assert_told(pages(places.run(45)), &["FIRING: shop is down from fra, lon"]);
+        assert_notified(pages(places.run(45)), &["FIRING: shop is down from fra, lon"]);
         let page = places.world.state.episodes.iter().max_by_key(|e| e.number).expect("an alert");
         assert_eq!(page.acknowledgement, None, "absent: {was_absent}");
         assert_eq!(pages(places.run(300)), NOTHING);

@@ -21,20 +21,20 @@ fn zone_that_fails_during_the_upgrade_counts_if_the_check_has_worked_there() {
 
     places.world.apply(Op::SetClusterVersion(SetClusterVersion { version: COMMAND_VERSION }));
 
-    let told =
+    let notified =
         ["FIRING: shop is down from sin", "NOTICE: zone sin does not count for 1 check: nas"];
-    assert_told(places.run(200), &told);
+    assert_notified(places.run(200), &notified);
 }
 
 #[test]
 fn open_page_outlasts_the_upgrade_and_resolves() {
     let mut places = Places::of(World::at_version(4), &["fra", "nyc", "sin"], shop());
     places.fail(&["nyc", "sin"]);
-    assert_told(places.run(60), &["FIRING"]);
+    assert_notified(places.run(60), &["FIRING"]);
     places.world.apply(Op::SetClusterVersion(SetClusterVersion { version: COMMAND_VERSION }));
     assert_eq!(places.run(300), NOTHING);
     places.fail(&[]);
-    assert_told(places.run(300), &["RESOLVED"]);
+    assert_notified(places.run(300), &["RESOLVED"]);
 }
 
 #[test]

@@ -140,7 +140,7 @@ pub(super) fn pages(day: &GameDay) -> Markup {
                                 td data-l="step" { (optional(&page.step)) }
                                 td data-l="fired" { (after(page.fired_after_seconds)) }
                                 td data-l="told" {
-                                    (text(&words::told(day, page))) " "
+                                    (text(&words::notified(day, page))) " "
                                     (after(page.told_after_seconds))
                                 }
                             }

@@ -190,7 +190,7 @@ fn ranges_grow_without_gaps_until_they_hold_the_window() {
 }
 
 #[test]
-fn gauge_is_told_from_a_counter_that_keeps_crashing() {
+fn gauge_is_distinguished_from_a_counter_that_keeps_crashing() {
     for (values, expected) in [
         ([50, 52, 49, 51, 48, 50, 47, 50], true),
         ([90, 20, 80, 10, 70, 30, 95, 15], false),
@@ -210,7 +210,7 @@ fn gauge_is_found_although_it_repeats_its_values() {
 }
 
 #[test]
-fn gauge_that_holds_its_values_is_told_from_idle_workers() {
+fn gauge_that_holds_its_values_is_distinguished_from_idle_workers() {
     use rand::{Rng, SeedableRng};
     let has_workers = |values: Vec<i32>| {
         let samples: Vec<_> = (0..).step_by(15).zip(values).collect();
@@ -228,7 +228,7 @@ fn gauge_that_holds_its_values_is_told_from_idle_workers() {
 }
 
 #[test]
-fn workers_are_told_from_restarts_and_dips() {
+fn workers_are_distinguished_from_restarts_and_dips() {
     type ValueAt = fn(i32) -> i32;
     let shapes: [(ValueAt, _); 8] = [
         (|n| 1_000 + n * 7 % 4 * 50_000 + 10 * n, Some(1_000.0 + 4.0 * 360.0)),

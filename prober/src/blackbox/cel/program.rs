@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_told_from_what_is_not_supported() {
+    fn mistakes_are_distinguished_from_what_is_not_supported() {
         let deep = format!("1{} > 0", " + 1".repeat(DEPTH_MAX));
         let nested = format!("{}true{}", "(".repeat(4_000), ")".repeat(4_000));
         for (text, is_invalid) in [

@@ -72,9 +72,9 @@ impl<'a> Observer<'a> {
         };
         let Some(clock) = clock else { return self.decline(api).await };
         let (changes, inbox) = unbounded_channel();
-        let ((), told) =
+        let ((), reported) =
             tokio::join!(self.run_commands(changes, interrupts), self.report(api, &clock, inbox));
-        told
+        reported
     }
 
     fn abort_for(&self, reason: String) {

@@ -128,7 +128,7 @@ pub(crate) async fn compare(rate: u64, seconds: u64) -> Result<(), Error> {
         async move {
             // Each runner has its own address, so that its pings can be matched by their order.
             let host = Ipv4Addr::new(127, 9, (i / 250) as u8, (i % 250 + 1) as u8);
-            let mut told = Vec::new();
+            let mut reported = Vec::new();
             for n in 0..seconds * 1_000_000 / PACKET_INTERVAL_US {
                 tokio::time::sleep_until(
                     start
@@ -143,9 +143,9 @@ pub(crate) async fn compare(rate: u64, seconds: u64) -> Result<(), Error> {
                     .iter()
                     .find(|(name, _)| *name == "icmp.rtt_mean_ns")
                     .and_then(|(_, ns)| ns.parse::<i64>().ok());
-                told.extend(rtt);
+                reported.extend(rtt);
             }
-            (host, told)
+            (host, reported)
         }
     };
     let tasks: Vec<_> = (0..runners).map(|i| tokio::spawn(runner(i))).collect();
@@ -155,13 +155,15 @@ pub(crate) async fn compare(rate: u64, seconds: u64) -> Result<(), Error> {
     }
     let seen = capture.end()?;
     let (mut apart_us, mut unmatched) = (Vec::new(), 0);
-    for (host, told) in all {
+    for (host, reported) in all {
         let seen = seen.get(&host).map_or(&[][..], Vec::as_slice);
-        if seen.len() != told.len() {
-            unmatched += told.len().max(seen.len());
+        if seen.len() != reported.len() {
+            unmatched += reported.len().max(seen.len());
             continue;
         }
-        apart_us.extend(told.iter().zip(seen).map(|(told, seen)| (told - seen).abs() as f64 / 1e3));
+        apart_us.extend(
+            reported.iter().zip(seen).map(|(reported, seen)| (reported - seen).abs() as f64 / 1e3),
+        );
     }
     apart_us.sort_by(f64::total_cmp);
     let at = |percent| crate::stats::percentile(&apart_us, percent);

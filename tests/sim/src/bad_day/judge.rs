@@ -18,7 +18,7 @@ use super::pager::{Page, Pager};
 use super::script::{Script, Trouble};
 
 /// An outage is told within this time. docs/design/guarantees.md promises it.
-const TOLD_WITHIN_S: u64 = 120;
+const NOTIFIED_WITHIN_S: u64 = 120;
 /// All pages end within this time after the last trouble, and none opens again.
 const RESOLVED_WITHIN_S: u64 = 120;
 /// The outage may page once, and so may each trouble that can hide it.
@@ -43,7 +43,7 @@ pub(super) fn judge(script: &Script, pager: &Pager, second: u64) -> Ruling {
         return Ruling::Broken(why);
     }
     let open = || pager.pages().filter(|page| page.ends_s.is_none_or(|end| end > second));
-    if script.is_down(second) && script.is_down(second.saturating_sub(TOLD_WITHIN_S)) {
+    if script.is_down(second) && script.is_down(second.saturating_sub(NOTIFIED_WITHIN_S)) {
         if open().next().is_none() {
             return Ruling::Broken("the target is down, and no page is open");
         }

@@ -169,7 +169,7 @@ impl World {
             Step::JobRuns => self.job_runs(trial),
             Step::JobStopped => {
                 let source = AlertSource::Probe { probe: "job", target: "" };
-                let is_paged = self.was_told(trial, false, |e| e.source() == source);
+                let is_paged = self.was_notified(trial, false, |e| e.source() == source);
                 let limit_s = JOB_EVERY_S + JOB_GRACE_S + 2 * DELIVERY_S;
                 let passed = Outcome::Passed("trial: a job paged only for its own silence");
                 within(trial, limit_s, is_paged, passed, "a silent job did not page")
@@ -192,7 +192,12 @@ impl World {
     }
 
     /// Whether the pager has heard that an alert of this trial fires, or that it has `resolved`.
-    fn was_told(&self, t: Trial, resolved: bool, is_it: impl Fn(&EpisodeRecord) -> bool) -> bool {
+    fn was_notified(
+        &self,
+        t: Trial,
+        resolved: bool,
+        is_it: impl Fn(&EpisodeRecord) -> bool,
+    ) -> bool {
         let episodes = self.leader_state().into_iter().flat_map(|state| state.episodes.iter());
         episodes.filter(|e| e.fired_at_us >= t.began_us && is_it(e)).any(|e| {
             let heard = self.checks.delivered.get(&(e.id.clone(), "pager".to_owned()));
@@ -279,22 +284,22 @@ impl World {
         let name = member.and_then(|id| self.member_of(id)).map(|m| format!("c{m}"));
         let is_it =
             |e: &EpisodeRecord| name.as_deref().map(AlertSource::Member) == Some(e.source());
-        if self.was_told(trial, false, |e| is_about_silent_member(e) && !is_it(e)) {
+        if self.was_notified(trial, false, |e| is_about_silent_member(e) && !is_it(e)) {
             return Outcome::Failed("a coordinator that answers was called silent");
         }
-        let is_told = self.was_told(trial, false, |e| e.source() == AlertSource::Fleet)
-            && (name.is_none() || self.was_told(trial, false, is_it));
-        if is_told {
+        let is_notified = self.was_notified(trial, false, |e| e.source() == AlertSource::Fleet)
+            && (name.is_none() || self.was_notified(trial, false, is_it));
+        if is_notified {
             self.net.heal();
         }
         let why = "blind checks or a silent coordinator were not notified within two minutes";
-        within(trial, 120, is_told, Outcome::Next(Step::Reconnected), why)
+        within(trial, 120, is_notified, Outcome::Next(Step::Reconnected), why)
     }
 
     fn reconnected(&mut self, trial: Trial) -> Outcome {
         self.commit_silent_members();
         let is_open = |e: &EpisodeRecord| e.resolved_at_us == 0 && is_about_silent_member(e);
-        let is_over = self.was_told(trial, true, |e| e.source() == AlertSource::Fleet)
+        let is_over = self.was_notified(trial, true, |e| e.source() == AlertSource::Fleet)
             && self.leader_state().is_some_and(|state| !state.episodes.iter().any(is_open));
         let passed = Outcome::Passed("trial: blindness paged and resolved");
         within(trial, PATIENCE_S, is_over, passed, "an alert of the blackout did not resolve")
@@ -302,7 +307,7 @@ impl World {
 
     fn maintained(&mut self, trial: Trial, goes_well: bool) -> Outcome {
         self.targets_up = goes_well && trial.seconds > TRIAL_WINDOW_S / 2;
-        let is_paged = self.was_told(trial, false, |e| e.outage.is_some());
+        let is_paged = self.was_notified(trial, false, |e| e.outage.is_some());
         let is_over = trial.seconds >= TRIAL_WINDOW_S + DELIVERY_S;
         match (goes_well, is_paged) {
             (true, true) => Outcome::Failed("a maintenance that went well paged"),

@@ -23,10 +23,9 @@ const REPEATED_WITHIN_S: u64 = 180;
 
 /// Returns the first thing that went wrong.
 pub(super) fn complaint(script: &Script, log: &Log) -> Option<String> {
-    let untold = script
-        .failures
-        .iter()
-        .find_map(|failure| untold(script, log, failure).map(|why| format!("{why}: {failure:?}")));
+    let unnotified = script.failures.iter().find_map(|failure| {
+        unnotified(script, log, failure).map(|why| format!("{why}: {failure:?}"))
+    });
     let noisy = || {
         log.pages
             .values()
@@ -38,7 +37,7 @@ pub(super) fn complaint(script: &Script, log: &Log) -> Option<String> {
         last.find(|m| !m.is_resolved && !log.has(Act::Silence, family(&m.named.0), 0, SHIFT_S))
             .map(|message| format!("the chat never reads of the end: {message:?}"))
     };
-    untold.or_else(noisy).or_else(unfinished)
+    unnotified.or_else(noisy).or_else(unfinished)
 }
 
 /// Whether only an SLO over several targets watches the target of a failure.
@@ -61,7 +60,7 @@ fn ends_by_s(script: &Script, failure: &Failure) -> u64 {
     failure.until_s + if is_unsteady { UNSTEADY_S } else { RESOLVED_WITHIN_S }
 }
 
-fn untold(script: &Script, log: &Log, failure: &Failure) -> Option<&'static str> {
+fn unnotified(script: &Script, log: &Log, failure: &Failure) -> Option<&'static str> {
     let (probe, target) = failure.thing;
     let family = family(probe);
     let within_s = if is_pooled(script, failure) { 40 + 120 * failure.one_in } else { 100 };

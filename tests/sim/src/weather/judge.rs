@@ -34,7 +34,7 @@ use super::script::{SPELL_US, Weather};
 use super::sites::{SITES, Sites};
 
 /// A page that comes this soon after the repair has still told of the outage.
-const TOLD_WITHIN_US: i64 = MINUTE_US;
+const NOTIFIED_WITHIN_US: i64 = MINUTE_US;
 /// An event can cause a page or a notice for this long after its end.
 const ECHO_US: i64 = 15 * MINUTE_US;
 /// A page that was open this long before an outage does not wake anybody for it.
@@ -150,7 +150,7 @@ fn ringing_since_us(page: &Page, event: &Event) -> Option<i64> {
     let is_news = matches!(event.kind, Kind::Relapse | Kind::FailureMoves | Kind::FailureSpreads);
     let stale_us = if is_news { 0 } else { STALE_US };
     let rings = page.opened_us >= event.from_us - stale_us
-        && since_us <= event.until_us + TOLD_WITHIN_US
+        && since_us <= event.until_us + NOTIFIED_WITHIN_US
         && page.resolved_us.is_none_or(|at_us| at_us > event.from_us)
         && page.acknowledged_us.is_none_or(|at_us| at_us >= since_us);
     rings.then_some(since_us)
@@ -158,7 +158,7 @@ fn ringing_since_us(page: &Page, event: &Event) -> Option<i64> {
 
 /// Whether one page names all sites of an outage, except those whose page was open before it.
 fn names_all_sites(ringing: &[(i64, &Page)], event: &Event) -> bool {
-    let named = |page: &Page| page.sites_until(event.until_us + TOLD_WITHIN_US);
+    let named = |page: &Page| page.sites_until(event.until_us + NOTIFIED_WITHIN_US);
     let pages = || ringing.iter().map(|(_, page)| *page);
     let older = pages().filter(|page| page.opened_us < event.from_us);
     let known = older.map(named).fold(Sites::default(), Sites::with);
@@ -246,15 +246,16 @@ impl<'a> Judge<'a> {
         let ringing: Vec<(i64, &Page)> =
             ringing.filter_map(|page| Some((ringing_since_us(page, event)?, page))).collect();
         // A page that came only when the outage had widened has not told of it.
-        let told_us = ringing.iter().map(|(since_us, _)| *since_us).min();
-        let told_us = told_us.filter(|at_us| *at_us <= self.deadline_us(event));
-        let Some(told_us) = told_us.filter(|at_us| !has_widened(self.weather, event, *at_us))
+        let notified_us = ringing.iter().map(|(since_us, _)| *since_us).min();
+        let notified_us = notified_us.filter(|at_us| *at_us <= self.deadline_us(event));
+        let Some(notified_us) =
+            notified_us.filter(|at_us| !has_widened(self.weather, event, *at_us))
         else {
-            self.tally(kind).untold += 1;
-            self.tally(kind).untold_us.push(event.until_us - event.from_us);
+            self.tally(kind).unnotified += 1;
+            self.tally(kind).unnotified_us.push(event.until_us - event.from_us);
             return self.complain_of(event, "untold");
         };
-        self.tally(kind).to_page_us.push(told_us - event.from_us);
+        self.tally(kind).to_page_us.push(notified_us - event.from_us);
         self.judge_place(event);
         if !names_all_sites(&ringing, event) {
             self.tally(kind).misnamed += 1;
@@ -302,12 +303,12 @@ impl<'a> Judge<'a> {
             let pages = self.log.pages.iter().filter_map(|page| ringing_since_us(page, &own));
             let mut chat = self.chat_about(event, Status::Firing);
             chat.retain(|message| right == Right::OneMessage && message.sites.has(site));
-            let told_us = pages.chain(chat.iter().map(|message| message.at_us)).min();
+            let notified_us = pages.chain(chat.iter().map(|message| message.at_us)).min();
             let tally = self.tally(Some(event.kind));
-            match told_us.map(|at_us| at_us - seen_us) {
+            match notified_us.map(|at_us| at_us - seen_us) {
                 Some(wait_us) if wait_us <= within_us => tally.to_page_us.push(wait_us.max(0)),
                 Some(_) | None => {
-                    tally.untold += 1;
+                    tally.unnotified += 1;
                     self.complain_of(&own, "untold in time");
                 }
             }
@@ -333,7 +334,7 @@ impl<'a> Judge<'a> {
             message.channel == Channel::Chat
                 && message.status == status
                 && message.topic != Topic::UncountedZone
-                && message.at_us <= event.until_us + TOLD_WITHIN_US
+                && message.at_us <= event.until_us + NOTIFIED_WITHIN_US
                 && cause_of_message(self.weather, message)
                     .is_some_and(|cause| std::ptr::eq(cause, event))
         };
@@ -342,8 +343,8 @@ impl<'a> Judge<'a> {
 
     /// The messages about an event in some zones must name each of these.
     fn judge_place(&mut self, event: &Event) {
-        let told = self.chat_about(event, Status::Firing);
-        let is_named = |zone: &&str| told.iter().any(|message| message.zones.contains(zone));
+        let notified = self.chat_about(event, Status::Firing);
+        let is_named = |zone: &&str| notified.iter().any(|message| message.zones.contains(zone));
         if !self.weather.fleet.zone_names(event.hosts).iter().all(is_named) {
             self.tally(Some(event.kind)).unplaced += 1;
             self.complain_of(event, "no message names the zone");
@@ -365,16 +366,16 @@ impl<'a> Judge<'a> {
     }
 
     /// Judges whether the chat has read of an event, under one key and with its zone.
-    fn judge_news(&mut self, event: &Event, told: &[&Message]) {
+    fn judge_news(&mut self, event: &Event, notified: &[&Message]) {
         let deadline_us = self.deadline_us(event);
         let tally = self.tally(Some(event.kind));
-        let Some(first) = told.first().filter(|first| first.at_us <= deadline_us) else {
-            tally.untold += 1;
+        let Some(first) = notified.first().filter(|first| first.at_us <= deadline_us) else {
+            tally.unnotified += 1;
             return self.complain_of(event, "untold");
         };
         tally.to_page_us.push(first.at_us - event.from_us);
         self.judge_place(event);
-        let tickets = told.iter().filter(|message| !message.is_urgent);
+        let tickets = notified.iter().filter(|message| !message.is_urgent);
         let tickets = BTreeSet::from_iter(tickets.map(|message| message.key)).len();
         if tickets > 1 {
             self.complain_of(event, &format!("{tickets} tickets"));
@@ -382,17 +383,18 @@ impl<'a> Judge<'a> {
     }
 
     fn judge_ticket(&mut self, event: &Event) {
-        let told = self.chat_about(event, Status::Firing);
-        self.judge_news(event, &told);
-        let named = told.iter().map(|message| message.sites).fold(Sites::default(), Sites::with);
-        if !told.is_empty() && named.with(event.sites) != named {
+        let notified = self.chat_about(event, Status::Firing);
+        self.judge_news(event, &notified);
+        let named =
+            notified.iter().map(|message| message.sites).fold(Sites::default(), Sites::with);
+        if !notified.is_empty() && named.with(event.sites) != named {
             self.tally(Some(event.kind)).misnamed += 1;
             self.complain_of(event, "the messages do not name all its sites");
         }
         let resolves = self.chat_about(event, Status::Resolved);
         let early = resolves.iter().filter(|message| message.at_us < event.until_us).count();
         let is_its_end = |m: &&Message| {
-            m.status == Status::Resolved && told.iter().any(|first| first.key == m.key)
+            m.status == Status::Resolved && notified.iter().any(|first| first.key == m.key)
         };
         let last = self.log.messages.iter().rfind(is_its_end);
         self.count_resolves(event, early, last.map(|message| message.at_us));
@@ -405,10 +407,10 @@ impl<'a> Judge<'a> {
             self.tally(Some(event.kind)).needless_pages += pages.len() as u64 - 1;
             self.complain_of(event, &format!("{} pages", pages.len()));
         }
-        let mut told = self.chat_about(event, Status::Firing);
+        let mut notified = self.chat_about(event, Status::Firing);
         let lacks_page = blinds(event) && pages.is_empty();
-        told.retain(|message| message.topic == Topic::Monitor && !lacks_page);
-        self.judge_news(event, &told);
+        notified.retain(|message| message.topic == Topic::Monitor && !lacks_page);
+        self.judge_news(event, &notified);
     }
 
     fn judge_certificate(&mut self, event: &Event) {
@@ -420,7 +422,7 @@ impl<'a> Judge<'a> {
         let messages: Vec<&Message> = self.log.messages.iter().filter(is_its).collect();
         let with = |status| messages.iter().filter(move |message| message.status == status);
         let Some(first) = with(Status::Firing).next() else {
-            self.tally(Some(event.kind)).untold += 1;
+            self.tally(Some(event.kind)).unnotified += 1;
             return self.complain_of(event, "untold");
         };
         self.tally(Some(event.kind)).to_page_us.push(first.at_us - event.from_us);
@@ -442,7 +444,7 @@ impl<'a> Judge<'a> {
         if event.kind == Kind::UplinkGone && is_alone && self.deadline_us(event) <= event.until_us {
             let messages = self.chat_about(event, Status::Firing);
             if !messages.iter().any(|message| message.at_us <= self.deadline_us(event)) {
-                self.tally(Some(event.kind)).untold += 1;
+                self.tally(Some(event.kind)).unnotified += 1;
                 self.complain_of(event, "untold");
             }
         }

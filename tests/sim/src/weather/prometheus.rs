@@ -28,12 +28,18 @@ struct Rule {
     /// When the group is flushed next. `None`: the group does not exist.
     flush_us: Option<i64>,
     /// The alerts that fired in the last notification.
-    told: Sites,
+    notified: Sites,
 }
 
 impl Rule {
     fn new(key: u64, topic: Topic) -> Rule {
-        Rule { key, topic, active_us: [None; NAMES.len()], flush_us: None, told: Sites::default() }
+        Rule {
+            key,
+            topic,
+            active_us: [None; NAMES.len()],
+            flush_us: None,
+            notified: Sites::default(),
+        }
     }
 
     /// Evaluates the rule, whose condition holds for the sites in `active`.
@@ -56,7 +62,7 @@ impl Rule {
 
     fn flush(&mut self, at_us: i64, firing: Sites, log: &mut Log) {
         self.flush_us = if firing.is_empty() { None } else { Some(at_us + GROUP_INTERVAL_US) };
-        let before = std::mem::replace(&mut self.told, firing);
+        let before = std::mem::replace(&mut self.notified, firing);
         if firing == before {
             return;
         }

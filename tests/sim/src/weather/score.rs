@@ -53,7 +53,7 @@ pub struct Tally {
     /// The number of events.
     pub events: u64,
     /// The events that needed a page or a notice, and got none by their deadline.
-    pub untold: u64,
+    pub unnotified: u64,
     /// All pages about the events.
     pub pages: u64,
     /// The pages that should have woken nobody. Further pages about an outage are not among them.
@@ -73,7 +73,7 @@ pub struct Tally {
     /// The time to the page for each outage that was told.
     pub to_page_us: Vec<i64>,
     /// The length of each outage that was not.
-    pub untold_us: Vec<i64>,
+    pub unnotified_us: Vec<i64>,
     /// The time from each repair to the last resolve.
     pub to_resolve_us: Vec<i64>,
 }
@@ -81,7 +81,7 @@ pub struct Tally {
 impl Tally {
     fn add(&mut self, other: &Tally) {
         self.events += other.events;
-        self.untold += other.untold;
+        self.unnotified += other.unnotified;
         self.pages += other.pages;
         self.needless_pages += other.needless_pages;
         self.budget_pages += other.budget_pages;
@@ -91,13 +91,13 @@ impl Tally {
         self.misnamed += other.misnamed;
         self.unplaced += other.unplaced;
         self.to_page_us.extend(&other.to_page_us);
-        self.untold_us.extend(&other.untold_us);
+        self.unnotified_us.extend(&other.unnotified_us);
         self.to_resolve_us.extend(&other.to_resolve_us);
     }
 
     /// The mean and the worst time to the page. An untold outage counts with its whole length.
     pub fn mean_and_worst_wait_us(&self) -> (i64, i64) {
-        let waits = || self.to_page_us.iter().chain(&self.untold_us).copied();
+        let waits = || self.to_page_us.iter().chain(&self.unnotified_us).copied();
         (waits().sum::<i64>() / waits().count().max(1) as i64, waits().max().unwrap_or(0))
     }
 }

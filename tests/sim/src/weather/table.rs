@@ -78,7 +78,7 @@ impl Block {
     }
 
     fn add_kind(&mut self, kind: Kind) {
-        self.add_if_any("untold", |tally| tally.untold);
+        self.add_if_any("untold", |tally| tally.unnotified);
         self.add_messages();
         self.add_if_any("needless pages", |tally| tally.needless_pages);
         self.add_if_any("early resolves", |tally| tally.early_resolves);
@@ -113,7 +113,7 @@ pub(super) fn summary(scores: &[&Score]) -> String {
     let mut all = Block::new("all weather", scores, |score| Tally { events: 0, ..score.total() });
     all.add_noise();
     let mut outages = Block::new("outages, without fails-partly", scores, Score::outages);
-    outages.add("untold", |tally| tally.untold.to_string());
+    outages.add("untold", |tally| tally.unnotified.to_string());
     outages.add_messages();
     outages.add("early resolves", |tally| tally.early_resolves.to_string());
     outages.add("no page names all sites", |tally| tally.misnamed.to_string());

@@ -77,10 +77,12 @@ pub(crate) fn keep_looks(
 /// Adds a blind check to an alert that now stands for `checks` of them.
 pub(crate) fn add_blind_check(state: &mut State, id: &str, blind: &BlindCheckRecord, checks: u64) {
     let Some(episode) = episodes_mut(state).get_mut(id) else { return };
-    if let Some(Problem::Blind(told)) = episode.evidence.as_mut().and_then(|e| e.problem.as_mut()) {
-        told.checks = told.checks.max(checks);
-        if told.examples.len() < EXAMPLES_MAX {
-            told.examples.push(BlindCheckRecord { alerts: Vec::new(), ..blind.clone() });
+    if let Some(Problem::Blind(reported)) =
+        episode.evidence.as_mut().and_then(|e| e.problem.as_mut())
+    {
+        reported.checks = reported.checks.max(checks);
+        if reported.examples.len() < EXAMPLES_MAX {
+            reported.examples.push(BlindCheckRecord { alerts: Vec::new(), ..blind.clone() });
         }
     }
 }
@@ -116,16 +118,16 @@ pub(crate) fn set_uncounted_checks(state: &mut State, id: &str, notice: Uncounte
 pub(crate) fn add_uncounted_check(state: &mut State, id: &str, example: uncounted_zone::Example) {
     let is_later = state.episodes.get(id).is_some_and(|episode| episode.fired_at_us < state.now());
     let evidence = episodes_mut(state).get_mut(id).and_then(|episode| episode.evidence.as_mut());
-    if let Some(Problem::UncountedZone(told)) = evidence.and_then(|e| e.problem.as_mut()) {
-        told.checks += 1;
-        told.namespace_checks = 0;
+    if let Some(Problem::UncountedZone(reported)) = evidence.and_then(|e| e.problem.as_mut()) {
+        reported.checks += 1;
+        reported.namespace_checks = 0;
         if is_later {
-            told.has_additions = true;
-            told.examples.retain(|known| *known != example);
-            told.examples.insert(0, example);
-            told.examples.truncate(NAMED_MAX);
-        } else if told.examples.len() < NAMED_MAX && !told.examples.contains(&example) {
-            told.examples.push(example);
+            reported.has_additions = true;
+            reported.examples.retain(|known| *known != example);
+            reported.examples.insert(0, example);
+            reported.examples.truncate(NAMED_MAX);
+        } else if reported.examples.len() < NAMED_MAX && !reported.examples.contains(&example) {
+            reported.examples.push(example);
         }
     }
 }

@@ -45,12 +45,12 @@ const DOUBT_US: i64 = DAY_US;
 /// Tells once more of each zone in which a check has never worked, after a loss of data.
 pub(crate) fn begin_doubt(state: &mut State) {
     state.meta_mut().zones_doubted_until_us = state.now() + DOUBT_US;
-    let mut told = Vec::new();
+    let mut notified = Vec::new();
     for check in state.checks.iter() {
         let zones = record::all(check).iter().filter(|zone| zone.is_told && zone.worked_at_us == 0);
-        told.extend(zones.map(|zone| (check.check.clone(), zone.name.clone())));
+        notified.extend(zones.map(|zone| (check.check.clone(), zone.name.clone())));
     }
-    for (check, zone) in told {
+    for (check, zone) in notified {
         record::change(state, &check, &zone, |known| known.is_told = false);
     }
 }
@@ -77,14 +77,14 @@ fn is_doubted(state: &State, check: &CheckRecord, zone: &str) -> bool {
 pub(crate) fn tell(state: &mut State, name: &str) {
     let Some(check) = state.checks.get(name).filter(|c| may_need_notice(c)) else { return };
     let zones = view::of_check(state, check).into_iter();
-    let untold =
+    let unnotified =
         zones.filter_map(|view| Some((view.zone.to_owned(), reason(state, check, &view)?)));
-    let untold: Vec<(String, Reason)> = untold.collect();
-    if untold.is_empty() {
+    let unnotified: Vec<(String, Reason)> = unnotified.collect();
+    if unnotified.is_empty() {
         return;
     }
     let check = check.clone();
-    for (zone, reason) in untold {
+    for (zone, reason) in unnotified {
         let is_doubted = reason.class() == Class::Bad && is_doubted(state, &check, &zone);
         let about = UncountedZone { zone: zone.clone(), is_doubted, ..Default::default() };
         for receiver in audiences(state, &check, &about) {
@@ -98,14 +98,14 @@ pub(crate) fn tell(state: &mut State, name: &str) {
 
 /// A quick test, because each round asks about all checks.
 fn may_need_notice(check: &CheckRecord) -> bool {
-    let mut untold = record::all(check).iter().filter(|zone| zone.is_placed && !zone.is_told);
+    let mut unnotified = record::all(check).iter().filter(|zone| zone.is_placed && !zone.is_told);
     let mut hosts = check.zones.iter().flat_map(|zones| zones.hosts.values());
     let has_unable_host = hosts.any(|reason| *reason != Reason::Good as i32);
     let is_hindered = |zone: &ZoneRecord| {
         zone.vote() == ZoneVote::None && (has_unable_host || zone.obstacle() != Reason::Good)
     };
     check.verdict() == Verdict::Up
-        && untold.any(|zone| is_hindered(zone) || is_far(check, &zone.name))
+        && unnotified.any(|zone| is_hindered(zone) || is_far(check, &zone.name))
 }
 
 fn is_far(check: &CheckRecord, zone: &str) -> bool {

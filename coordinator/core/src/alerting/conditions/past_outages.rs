@@ -35,8 +35,8 @@ pub(crate) fn report(state: &mut State, namespace: &str, probe: &str, runs: &Bad
     let from_us = state.calendar().date_us(runs.first_us);
     let outage = PastOutage { from_us, until_us: from_us + runs.first_good_us - runs.first_us };
     let overlaps = |o: &PastOutage| o.from_us < outage.until_us && outage.from_us < o.until_us;
-    let is_told = state.episodes.prefix(&prefix).filter_map(outage_of).any(overlaps);
-    if is_told {
+    let is_reported = state.episodes.prefix(&prefix).filter_map(outage_of).any(overlaps);
+    if is_reported {
         return;
     }
     let found = Problem::PastOutage(outage).into();

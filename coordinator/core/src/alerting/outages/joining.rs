@@ -82,9 +82,9 @@ fn keep_own_targets(
 ) {
     let outage = |subject: &OutageSubject| state.outages.get(&outage_key(subject));
     let is_known = |subject: &OutageSubject| {
-        let mut told =
+        let mut notified =
             outage(subject).into_iter().flat_map(|o| subjects::present_episodes(state, o));
-        told.any(|earlier| earlier.is_urgent() || !episode.is_urgent())
+        notified.any(|earlier| earlier.is_urgent() || !episode.is_urgent())
     };
     let start_us = |subject: &OutageSubject, runs: &Option<BadRuns>| {
         outage(subject).map_or(*runs, |known| known.runs).map(|runs| runs.first_us)

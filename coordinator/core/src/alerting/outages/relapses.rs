@@ -111,10 +111,10 @@ fn newest_period(
     episode: &EpisodeRecord,
     length_us: u64,
 ) -> Option<BadRuns> {
-    let told_us = subjects::present_episodes(state, outage).map(|e| e.fired_at_us).min()?;
+    let notified_us = subjects::present_episodes(state, outage).map(|e| e.fired_at_us).min()?;
     episode.outage.filter(|runs| {
         runs.good_after == 0
-            && told_us < runs.first_us
+            && notified_us < runs.first_us
             && !bad_runs::is_partial(runs)
             && runs.last_us.abs_diff(runs.first_us) >= length_us
     })

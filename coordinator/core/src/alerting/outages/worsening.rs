@@ -183,12 +183,13 @@ fn further_zones(state: &State, outage: &OutageRecord) -> Option<BadRuns> {
         return None;
     }
     let check = subjects::check(state, subject).filter(|c| c.verdict() == Verdict::Down)?;
-    let told = subjects::present_episodes(state, outage).filter(|episode| episode.is_ongoing());
-    let told = told.min_by_key(|e| (!e.is_urgent(), e.fired_at_us))?;
-    let told_us = told.fired_at_us;
+    let notified = subjects::present_episodes(state, outage).filter(|episode| episode.is_ongoing());
+    let notified = notified.min_by_key(|e| (!e.is_urgent(), e.fired_at_us))?;
+    let notified_us = notified.fired_at_us;
     let evaluation = Evaluation::of(state, &check.check);
     let failing = evaluation.counted_zones.iter().filter(|counted| counted.fails());
-    let (old, new): (Vec<_>, Vec<_>) = failing.partition(|s| s.zone.failing_since_us <= told_us);
+    let (old, new): (Vec<_>, Vec<_>) =
+        failing.partition(|s| s.zone.failing_since_us <= notified_us);
     let first_us = old.iter().map(|counted| counted.zone.failing_since_us).min()?;
     let is_everywhere =
         evaluation.counted_zones.iter().all(|counted| counted.fails() || counted.voters.is_empty());
@@ -200,10 +201,10 @@ fn further_zones(state: &State, outage: &OutageRecord) -> Option<BadRuns> {
         let ZoneRecord { working_since_us, failing_since_us, .. } = *counted.zone;
         // A zone that flaps is news only once.
         let has_worked = working_since_us != 0
-            && (working_since_us < told_us
+            && (working_since_us < notified_us
                 || failing_since_us - working_since_us >= ending::CALM_MAX_US);
         has_worked
-            && failing_since_us > covered_until_us(told, round_us)
+            && failing_since_us > covered_until_us(notified, round_us)
             && failing_since_us.abs_diff(first_us) > round_us
             && has_lasted(state, check, &evaluation, counted)
     });
@@ -212,12 +213,12 @@ fn further_zones(state: &State, outage: &OutageRecord) -> Option<BadRuns> {
 
 /// An alert that has called no zone working also stands for a zone that sees the failure late,
 /// because its prober was being restarted or replaced.
-fn covered_until_us(told: &EpisodeRecord, round_us: u64) -> i64 {
-    let observed = told.evidence.as_ref().and_then(|evidence| evidence.observed.as_ref());
+fn covered_until_us(notified: &EpisodeRecord, round_us: u64) -> i64 {
+    let observed = notified.evidence.as_ref().and_then(|evidence| evidence.observed.as_ref());
     if observed.is_some_and(|observed| !observed.working_zones.is_empty()) {
-        return told.fired_at_us;
+        return notified.fired_at_us;
     }
-    (told.fired_at_us + RESTART_US).saturating_add_unsigned(round_us)
+    (notified.fired_at_us + RESTART_US).saturating_add_unsigned(round_us)
 }
 
 fn working_zones(episode: &EpisodeRecord) -> &[String] {

@@ -205,8 +205,8 @@ pub(crate) fn tell_acknowledged(
         state.current.routed.insert(row.namespace.clone());
         let is_partial = notice == Notice::Acknowledged
             && unhandled.contains(&(row.receiver.clone(), row.group));
-        let is_told = row.delivered_revision != 0 && understands(state, row, notice);
-        if is_told && !is_partial && !known.contains(&key) {
+        let is_notified = row.delivered_revision != 0 && understands(state, row, notice);
+        if is_notified && !is_partial && !known.contains(&key) {
             send_notice(state, &key, notice);
         } else if row.notice() == Notice::Reminder {
             advance(state, &key, Transition::WithdrawNotice);

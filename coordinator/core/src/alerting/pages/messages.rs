@@ -132,14 +132,14 @@ impl<'a> Notified<'a> {
 
     /// When the newest target of a burn alert began to fail that no open page has. The alert itself
     /// can date from an earlier failure in its window.
-    fn untold_since_us(&self, new: Line<'a>) -> Option<i64> {
-        let untold = subjects::under_burn(self.state, new.episode).filter(|outage| {
+    fn unnotified_since_us(&self, new: Line<'a>) -> Option<i64> {
+        let unnotified = subjects::under_burn(self.state, new.episode).filter(|outage| {
             let mut episodes = subjects::present_episodes(self.state, outage);
             outage.episodes.contains(&new.episode.id)
                 && outage.runs.is_some_and(|runs| !bad_runs::is_over(&runs))
                 && !episodes.any(|episode| self.lines.contains_key(episode.id.as_str()))
         });
-        untold.filter_map(|outage| outage.runs).map(|runs| runs.first_us).max()
+        unnotified.filter_map(|outage| outage.runs).map(|runs| runs.first_us).max()
     }
 
     /// Finds the open page that takes `new`.
@@ -147,7 +147,7 @@ impl<'a> Notified<'a> {
         // For its receivers, an outage that was muted begins when the muting ends.
         let was_muted = new.episode.routed_at_us > new.episode.fired_at_us;
         let began_us = if was_muted { new.episode.routed_at_us } else { new.episode.onset() };
-        let began_us = began_us.max(self.untold_since_us(new).unwrap_or(0));
+        let began_us = began_us.max(self.unnotified_since_us(new).unwrap_or(0));
         let relapsed = self.about(new, |_| !failure::has_spread(new.episode));
         self.pages.values().rfind(|page| {
             let row = page.first.row;

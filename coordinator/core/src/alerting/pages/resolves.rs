@@ -105,8 +105,8 @@ fn plan_unsent(state: &State, channel: &Channel<'_>) -> Vec<(Key, Step)> {
         let name = definitions::probe_of(state, line.episode).unwrap_or(&line.episode.slo);
         (line.incident(), name.to_owned())
     };
-    let is_told = |line: &&Line<'_>| line.row.offered || !line.episode.is_over();
-    let mut told: BTreeSet<_> = channel.lines.iter().filter(is_told).map(subject).collect();
+    let is_notified = |line: &&Line<'_>| line.row.offered || !line.episode.is_over();
+    let mut notified: BTreeSet<_> = channel.lines.iter().filter(is_notified).map(subject).collect();
     let mut keys: BTreeMap<u64, PageKey> = BTreeMap::new();
     for line in channel.lines.iter().rev().filter(is_unsent) {
         let episode = line.episode;
@@ -116,7 +116,7 @@ fn plan_unsent(state: &State, channel: &Channel<'_>) -> Vec<(Key, Step)> {
             && !episode.is_echo
             && episode.outage.is_some()
             && episode.ending() == Ending::Recovered
-            && told.insert(subject(line));
+            && notified.insert(subject(line));
         let step = if is_reported {
             let new = || PageKey::new(state, *line, &group_labels(channel, *line));
             Step::SendAsOver(keys.entry(line.incident()).or_insert_with(new).clone())

@@ -122,12 +122,12 @@ fn next(state: &State, row: &OutboxRecord, shown: &Pages<'_>) -> Option<Next> {
         // `resolves.rs` decides whether it is reported as over.
         return None;
     }
-    let is_untold = audience == Some(Audience::Pager)
+    let is_unnotified = audience == Some(Audience::Pager)
         && row.delivered_revision == 0
         && row.offered
         && !row.given_up
         && holds::of_episode(state, episode).is_empty();
-    Some(match is_untold {
+    Some(match is_unnotified {
         true if episode.awaits_outage_end() => Next::Hold,
         true if shown.contains(&(&row.receiver, row.group)) => Next::EndUnsent,
         true => Next::EndAfterFiring,

@@ -29,7 +29,7 @@ pub(in crate::gameday) fn record(
     fact: &Fact,
     is_meant: &dyn Fn(&GameDayPlan) -> bool,
 ) {
-    let (namespace, alert, fired_at_us, told) = match fact {
+    let (namespace, alert, fired_at_us, notified) = match fact {
         Fact::AlertFired { namespace, alert } => (namespace, alert, state.now(), None),
         Fact::Notified {
             namespace, alert, receiver, resolved: false, at_us, fired_at_us, ..
@@ -64,7 +64,7 @@ pub(in crate::gameday) fn record(
         // A full list must not switch off the guard.
         let is_first_unexpected = new.outside_footprint && unexpected(day).next().is_none();
         if known.is_none() && index >= PAGES_MAX && !is_first_unexpected {
-            day.pages_dropped += u64::from(told.is_none());
+            day.pages_dropped += u64::from(notified.is_none());
             continue;
         }
         match known {
@@ -77,7 +77,7 @@ pub(in crate::gameday) fn record(
             }
             None => day.pages.push(new),
         }
-        let (page, Some((receiver, at_us))) = (&mut day.pages[index], told) else { continue };
+        let (page, Some((receiver, at_us))) = (&mut day.pages[index], notified) else { continue };
         if page.told_at_us == 0 {
             page.told_at_us = at_us;
         }
@@ -120,11 +120,11 @@ fn is_unexpected(state: &State, plan: &GameDayPlan, episode: &EpisodeRecord) -> 
 }
 
 /// The receivers that still have an alert which fires again. They get no second notification.
-fn told_before(state: &State, episode: &EpisodeRecord, at_us: i64) -> Vec<String> {
+fn notified_before(state: &State, episode: &EpisodeRecord, at_us: i64) -> Vec<String> {
     let rows = state.outbox.prefix(&pair_prefix(&episode.id));
-    let told = rows
+    let notified = rows
         .filter(|row| !row.resolved && row.delivered_revision != 0 && episode.fired_at_us < at_us);
-    told.take(RECEIVERS_MAX).map(|row| row.receiver.clone()).collect()
+    notified.take(RECEIVERS_MAX).map(|row| row.receiver.clone()).collect()
 }
 
 /// Whether an alert that fired after the end of a game day is about an outage that began between
@@ -169,7 +169,7 @@ fn page(
     let episodes = || fired_at(state, namespace, alert, fired_at_us);
     page.outside_footprint = episodes().any(|episode| is_unexpected(state, plan, episode));
     if let Some(episode) = episodes().find(|episode| episode.namespace == plan.namespace) {
-        page.receivers = told_before(state, episode, fired_at_us);
+        page.receivers = notified_before(state, episode, fired_at_us);
     }
     // A reader of this report may have no role in the other namespace.
     if namespace != plan.namespace {

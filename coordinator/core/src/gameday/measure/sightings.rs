@@ -81,7 +81,7 @@ pub(in crate::gameday) fn record(
             {
                 // A message from an earlier step pages no person in this one.
                 let news_us = covered_at_us.map_or(*fired_at_us, |at_us| at_us.min(*fired_at_us));
-                log.told(news_us, Moment::exact(*at_us));
+                log.notified(news_us, Moment::exact(*at_us));
             }
         }
         log.change(present, if present == Reading::Good { since } else { now });
@@ -130,7 +130,7 @@ impl Log<'_> {
     }
 
     /// Each target and each receiver has its own notification. Only the first one counts.
-    fn told(&mut self, fired_at_us: i64, at: Moment) {
+    fn notified(&mut self, fired_at_us: i64, at: Moment) {
         let fired = self.newest_first().find(|s| reading_of(s) == Some(Reading::Bad));
         let firing_since_us = fired.map_or(i64::MAX, |s| s.log_time_us).min(fired_at_us);
         let is_repeat = matches!(

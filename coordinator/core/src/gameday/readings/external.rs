@@ -208,13 +208,13 @@ pub(in crate::gameday) fn is_read_after(state: &State, plan: &GameDayPlan, at_us
 }
 
 /// Says what "paged" means for an alert of another system.
-pub(in crate::gameday) fn told_note(plan: &GameDayPlan, alert: &str) -> Option<String> {
+pub(in crate::gameday) fn reported_note(plan: &GameDayPlan, alert: &str) -> Option<String> {
     footprint::external(&plan.alert_sources, alert)?;
     Some("active in Alertmanager; its group_wait and delivery are not seen".to_owned())
 }
 
 /// Says why a source told nobody of an alert that fired. `None` for an alert of Probity.
-pub(in crate::gameday) fn why_untold(plan: &GameDayPlan, alert: &str) -> Option<String> {
+pub(in crate::gameday) fn why_unreported(plan: &GameDayPlan, alert: &str) -> Option<String> {
     footprint::external(&plan.alert_sources, alert)?;
     Some(format!(
         "{alert} fired, but no receiver was notified: Alertmanager silenced or inhibited it"

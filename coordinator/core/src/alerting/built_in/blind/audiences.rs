@@ -210,9 +210,10 @@ impl NewProbes {
 /// general one.
 fn add_receivers(state: &State, namespace: &str, labels: &Labels, audiences: &mut Vec<Audience>) {
     let matching = |labels: Labels| routes::matching_now(state, namespace, &labels).into_iter();
-    let mut told_anyway = BTreeSet::new();
+    let mut notified_anyway = BTreeSet::new();
     if audiences[0].namespace == namespace {
-        told_anyway.extend(matching(audiences[0].labels()).flat_map(|(_, route)| &route.receivers));
+        notified_anyway
+            .extend(matching(audiences[0].labels()).flat_map(|(_, route)| &route.receivers));
     }
     for (resource, route) in matching(labels.clone()) {
         for receiver in &route.receivers {
@@ -222,16 +223,16 @@ fn add_receivers(state: &State, namespace: &str, labels: &Labels, audiences: &mu
                 severity: labels["severity"].clone(),
                 ..Audience::default()
             };
-            let mut is_told = told_anyway.contains(receiver);
+            let mut is_notified = notified_anyway.contains(receiver);
             if routes::audience(state, namespace, receiver) == Some(routes::Audience::Alertmanager)
             {
                 own.inherited = labels.clone();
                 own.inherited.retain(|name, _| !NOT_INHERITED.contains(&name.as_str()));
                 let is_alike = own.inherited.is_empty() && own.severity == audiences[0].severity;
-                is_told &= is_alike || !own.is_urgent();
+                is_notified &= is_alike || !own.is_urgent();
             }
             let known = audiences.iter().position(|other| other.source() == own.source());
-            let place = if is_told { 0 } else { known.unwrap_or(audiences.len()) };
+            let place = if is_notified { 0 } else { known.unwrap_or(audiences.len()) };
             if place == audiences.len() {
                 audiences.push(own);
             }

@@ -169,7 +169,7 @@ fn alert_for(
 
 fn examples(episode: &EpisodeRecord) -> &[BlindCheckRecord] {
     match episode.evidence.as_ref().and_then(|evidence| evidence.problem.as_ref()) {
-        Some(Problem::Blind(told)) => &told.examples,
+        Some(Problem::Blind(reported)) => &reported.examples,
         _ => &[],
     }
 }

@@ -142,7 +142,7 @@ impl Watch {
     }
 
     /// Whether each receiver has accepted the present state of its page.
-    pub fn is_told(&self) -> bool {
+    pub fn is_notified(&self) -> bool {
         self.entries.values().all(|entry| entry.page.told)
     }
 

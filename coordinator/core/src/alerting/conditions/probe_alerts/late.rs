@@ -56,14 +56,14 @@ fn report_for_slos(state: &mut State, check: &str, failure: &Failure) {
     }
     let alerting = || slo::of_probe(state, namespace, probe).filter(|(_, slo)| !slo.no_alerts);
     let episodes = |slo: &Resource| state.episodes.prefix(&key::prefix(&[namespace, &slo.name]));
-    let is_told = alerting().flat_map(|(slo, _)| episodes(slo)).any(|e| {
+    let is_reported = alerting().flat_map(|(slo, _)| episodes(slo)).any(|e| {
         // An alert that fires after the recovery wakes nobody.
         let is_in_time = e.fired_at_us < state.now();
         e.outage.is_some()
             && (e.resolved_at_us == 0 || e.resolved_at_us > failure.since_us)
             && is_in_time
     });
-    if !is_told && alerting().next().is_some() && is_overdue(state, failure.until_us, failure) {
+    if !is_reported && alerting().next().is_some() && is_overdue(state, failure.until_us, failure) {
         past_outages::report(state, namespace, probe, &failure.runs);
     }
 }

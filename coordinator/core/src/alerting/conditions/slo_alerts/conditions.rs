@@ -10,7 +10,7 @@ use crate::state::State;
 use crate::table::path_key;
 
 /// Whether an alert has not fired for the errors in its long window, or has only just fired.
-pub(super) fn is_untold(alert: &AlertRecord, rule: &BurnRateRule, now: i64) -> bool {
+pub(super) fn is_unnotified(alert: &AlertRecord, rule: &BurnRateRule, now: i64) -> bool {
     match alert.state() {
         AlertState::Inactive | AlertState::Pending => true,
         AlertState::Firing => now - alert.since_us < rule.short_us as i64,

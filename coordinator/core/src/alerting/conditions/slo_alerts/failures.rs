@@ -70,15 +70,15 @@ impl Judged {
     }
 }
 
-/// The present period of failure of an objective, as far as it lies after `told_us`.
-pub(crate) fn after(state: &State, judged: &Judged, told_us: i64) -> Option<BadRuns> {
+/// The present period of failure of an objective, as far as it lies after `notified_us`.
+pub(crate) fn after(state: &State, judged: &Judged, notified_us: i64) -> Option<BadRuns> {
     let ledger = judged.ledger(state)?;
     let outage = match counts_runs(&judged.spec) {
-        true => explaining_after(ledger, judged.short.bad, told_us),
+        true => explaining_after(ledger, judged.short.bad, notified_us),
         false => newest(state, ledger, &judged.spec, &judged.rule),
     };
-    let outage = outage.filter(|outage| outage.last_us > told_us)?;
-    Some(BadRuns { first_us: outage.first_us.max(told_us), ..outage })
+    let outage = outage.filter(|outage| outage.last_us > notified_us)?;
+    Some(BadRuns { first_us: outage.first_us.max(notified_us), ..outage })
 }
 
 /// The burn rate that the long window would have with only the failures after `from_us`. The bucket
@@ -105,9 +105,9 @@ pub(crate) fn rate_since_milli(
     scaled(long.burn_milli, new, long.bad.max(1))
 }
 
-fn explaining_after(ledger: &LedgerRecord, bad: u64, told_us: i64) -> Option<BadRuns> {
-    let told = ledger.outages.partition_point(|outage| outage.last_us <= told_us);
-    bad_runs::explaining(&ledger.outages[told..], bad)
+fn explaining_after(ledger: &LedgerRecord, bad: u64, notified_us: i64) -> Option<BadRuns> {
+    let notified = ledger.outages.partition_point(|outage| outage.last_us <= notified_us);
+    bad_runs::explaining(&ledger.outages[notified..], bad)
 }
 
 /// Returns the outage that explains the `bad` runs of a short window. An outage that an episode has

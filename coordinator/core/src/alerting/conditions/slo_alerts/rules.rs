@@ -21,7 +21,7 @@ use probity_proto::units::HOUR_US;
 use probity_proto::v1::alert_evidence::{NoData, Problem};
 use probity_proto::v1::*;
 
-use super::conditions::{enough_evidence, has_waited, is_doubtful, is_untold, severity};
+use super::conditions::{enough_evidence, has_waited, is_doubtful, is_unnotified, severity};
 use super::failures;
 use crate::alerting::AlertSource;
 use crate::alerting::alerts::definitions;
@@ -284,7 +284,7 @@ fn evaluate_burn_rate(state: &mut State, slo: &SloRules, rule: &BurnRateRule, da
     }
     let long_over = long.burn_milli >= rule.burn_rate_milli;
     let is_stuck = long_over
-        && is_untold(&alert, rule, now)
+        && is_unnotified(&alert, rule, now)
         && burn::has_stuck_events(record, &slo.spec, rule, &long);
     let short_over = short.burn_milli >= rule.burn_rate_milli || is_stuck;
     // With an open episode, the receivers have not got a resolve, so for them the alert still

@@ -191,7 +191,7 @@ fn paged(case: &Case<'_>, expected: &AlertExpectation) -> Line {
     if !line.measured.unknown {
         line.measured.note = match page {
             Some(_) => rehearsed::diverted(case)
-                .or_else(|| external::told_note(case.plan, case.subject))
+                .or_else(|| external::reported_note(case.plan, case.subject))
                 .or_else(|| receivers.note())
                 .unwrap_or_else(|| predicted_note(case.state, &case.plan.namespace, case.subject)),
             None => receivers.note().unwrap_or_else(|| why_not_paged(case)),
@@ -278,7 +278,7 @@ fn why_not_paged(case: &Case<'_>) -> String {
     if !case.was(Reading::Bad) {
         return format!("{alert} did not fire");
     }
-    if let Some(why) = external::why_untold(case.plan, alert) {
+    if let Some(why) = external::why_unreported(case.plan, alert) {
         return why;
     }
     let episode = state.episodes.iter().find(|e| {
