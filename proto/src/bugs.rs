@@ -91,7 +91,7 @@ pub enum Bug {
     /// A burn alert adds later outages to its closed incident.
     ClosedIncidentGrows,
     /// Each relapse of a flapping service is a new incident.
-    NoTimeToCalm,
+    NoRecoveryPeriod,
     /// A leader opens a new connection to ask another member to send, and stays if that fails.
     NewConnectionsNeeded,
     /// A member counts as well if it sends any message, even if it receives none.
@@ -108,7 +108,7 @@ pub enum Bug {
     ResolveWithoutAlert,
     /// An attempt after a time-out waits no longer for its answer.
     TimeoutIsRefusal,
-    /// A relapse in the calm time stays on its old page, however long it lasts.
+    /// A relapse in the recovery period stays on its old page, however long it lasts.
     RelapseStaysQuiet,
     /// A failing check waits for its next planned run.
     NoExtraRuns,
@@ -166,7 +166,7 @@ pub const BUGS: &[(&str, Bug)] = &[
     ("burn-never-renewed", Bug::BurnNeverRenewed),
     ("old-key-takes-all", Bug::OldKeyTakesAll),
     ("closed-incident-grows", Bug::ClosedIncidentGrows),
-    ("no-time-to-calm", Bug::NoTimeToCalm),
+    ("no-recovery-period", Bug::NoRecoveryPeriod),
     ("new-connections-needed", Bug::NewConnectionsNeeded),
     ("any-message-counts", Bug::AnyMessageCounts),
     ("unfit-leader-stays", Bug::UnfitLeaderStays),

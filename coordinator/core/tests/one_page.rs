@@ -60,7 +60,7 @@ fn rare_failures_do_not_keep_an_outage_open() {
 }
 
 #[test]
-fn missing_results_stop_the_calm_time() {
+fn missing_results_stop_the_recovery_period() {
     let mut on_call = web(to(&["chat"]));
     follow(&mut on_call, "xxxx..........");
     for _ in 0..40 {

@@ -87,7 +87,7 @@ pub(crate) fn head(site: &Site, view: &Overview, found: &Findings<'_>) -> Head {
         (None, []) => match silent.take_if(|_| view.table.count(&HealthState::Down) == 0) {
             Some(sentence) => (Tone::Finding, "a coordinator is silent".to_owned(), sentence),
             None if !site.is_live => (Tone::Finding, "not live".to_owned(), NOT_LIVE.to_owned()),
-            None => calm(now, view, found),
+            None => quiet(now, view, found),
         },
         (None, [one]) => {
             let sentence = one.sentence(now) + &other_failures(view, one);
@@ -209,7 +209,7 @@ fn besides(rest: &[&Firing<'_>]) -> Markup {
 type Banner = (Tone, String, String);
 
 /// The banner while there are no urgent alerts. It names the probes with the worst status.
-fn calm(now: Now<'_>, view: &Overview, found: &Findings<'_>) -> Banner {
+fn quiet(now: Now<'_>, view: &Overview, found: &Findings<'_>) -> Banner {
     let words = text(&view.search.words);
     let tickets: Vec<_> = found.other_tickets().collect();
     let say = |tone, title: &str, sentence: String| (tone, title.to_owned(), sentence);

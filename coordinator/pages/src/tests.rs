@@ -53,7 +53,7 @@ const UP: (usize, &str) = (4, "up");
 const DOWN: (usize, &str) = (1, "down");
 
 #[test]
-fn overview_is_calm_while_nobody_is_needed() {
+fn overview_is_quiet_while_nobody_is_needed() {
     check(&[], &[], ["ok", "no probes", "There are no probes yet."]);
     check(&[UP], &[], ["ok", "all up", "All 4 probes are up."]);
     check(&[(1, "up")], &[], ["ok", "all up", "web-0 is up."]);

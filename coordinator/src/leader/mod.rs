@@ -33,9 +33,9 @@ use crate::notify::notifier::Notifier;
 /// after this time.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 /// The same while no notification waits, and all probers send their heartbeats in time.
-const CALM_LOOK_EVERY: Duration = Duration::from_secs(1);
-/// A prober that was heard this recently cannot count as silent before the next calm look.
-const RECENT: Duration = SILENT.saturating_sub(CALM_LOOK_EVERY).saturating_sub(LOOK_EVERY);
+const IDLE_LOOK_EVERY: Duration = Duration::from_secs(1);
+/// A prober that was heard this recently cannot count as silent before the next idle look.
+const RECENT: Duration = SILENT.saturating_sub(IDLE_LOOK_EVERY).saturating_sub(LOOK_EVERY);
 /// The pause after each iteration of the leader's main loop. Every commit wakes that loop, so
 /// without a pause a busy leader would read its outbox after each commit.
 const REST: Duration = Duration::from_millis(10);
@@ -72,17 +72,17 @@ pub(crate) async fn run(
     loop {
         let rested_at = tokio::time::Instant::now() + REST;
         let follows = !leadership.borrow_and_update().leading;
-        let is_calm = follows || fleet.is_calm && !node.agenda().has_notifications;
+        let is_idle = follows || fleet.is_idle && !node.agenda().has_notifications;
         tokio::select! {
             () = stop.cancelled() => break,
             _ = changed.changed() => tokio::time::sleep_until(rested_at).await,
             Ok(()) = leadership.changed() => {}
-            () = node.shared.fleet.sickness_changed.notified(), if is_calm => fleet.is_calm = false,
-            () = beat::wait(if is_calm { CALM_LOOK_EVERY } else { LOOK_EVERY }) => {}
+            () = node.shared.fleet.sickness_changed.notified(), if is_idle => fleet.is_idle = false,
+            () = beat::wait(if is_idle { IDLE_LOOK_EVERY } else { LOOK_EVERY }) => {}
         }
         effects.signs.on_round();
         if !node.leadership.borrow().leading {
-            fleet.is_calm = false;
+            fleet.is_idle = false;
             traces.on_not_leading();
             continue;
         }
@@ -117,7 +117,7 @@ struct FleetDuties {
     /// counts as overloaded while a scan of all probers takes longer than `LATE`.
     late_since: Option<Instant>,
     /// Whether the last scan found nothing to report or to wait for.
-    is_calm: bool,
+    is_idle: bool,
     waiting: sickness::Waiting,
 }
 
@@ -144,7 +144,7 @@ impl FleetDuties {
         };
         let seen = api::fold(node, |state| &state.probers, Seen::default(), see).await;
         let Ok(Seen { silent: mut left, sickness, is_overdue }) = seen else { return };
-        self.is_calm = !is_overdue && sickness.is_empty();
+        self.is_idle = !is_overdue && sickness.is_empty();
         let sickness = self.waiting.due(sickness, asked);
         self.late_since = (asked.elapsed() > LATE).then(|| self.late_since.unwrap_or(asked));
         let late = self.late_since.is_some_and(|since| since.elapsed() < LATE_MAX);

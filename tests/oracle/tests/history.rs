@@ -360,11 +360,11 @@ impl Author {
         let after_us = time.end + self.runs(probe, 0..5);
         let own = self.history.failures.iter().filter(|failure| failure.probe == 0);
         let repaired_us = own.map(|failure| failure.time.end).max().unwrap_or(0);
-        let calm_us = repaired_us + self.runs(0, 5..12);
+        let recovery_us = repaired_us + self.runs(0, 5..12);
         let ends = self.history.failures.iter().map(|failure| failure.time.end);
         let end_us = ends.max().unwrap_or(0) + self.time(13 * MINUTE_US..20 * MINUTE_US);
         let typed = self.rng.random_range(0..4);
-        for (index, at_us) in [during_us, after_us, calm_us, end_us].into_iter().enumerate() {
+        for (index, at_us) in [during_us, after_us, recovery_us, end_us].into_iter().enumerate() {
             let act = if index == typed { Act::BrowseAndType } else { Act::Browse };
             self.history.acts.push((at_us, act));
         }

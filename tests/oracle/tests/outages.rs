@@ -126,9 +126,10 @@ impl<'a> Outages<'a> {
         let solid =
             Vec::from_iter(self.solid.iter().map(|(_, streak)| streak).filter(|s| inside(s)));
         solid.iter().any(|before| {
-            let calm = before.until_us..before.until_us + PAUSE_INTERVALS * self.slack_us;
-            let fails = |other: &Streak| other.last_us > calm.start && other.first_us < calm.end;
-            solid.iter().any(|after| after.first_us >= calm.end)
+            let recovery = before.until_us..before.until_us + PAUSE_INTERVALS * self.slack_us;
+            let fails =
+                |other: &Streak| other.last_us > recovery.start && other.first_us < recovery.end;
+            solid.iter().any(|after| after.first_us >= recovery.end)
                 && !self.streaks.iter().any(|(_, other)| fails(other))
         })
     }

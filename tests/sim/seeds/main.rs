@@ -227,7 +227,7 @@ mod put_back_bugs {
 
     /// The judge of the weather finds these, in tests/sim/tests/weather.rs.
     const IN_WEATHER: [Bug; 8] = [
-        Bug::NoTimeToCalm,
+        Bug::NoRecoveryPeriod,
         Bug::RelapseStaysQuiet,
         Bug::NoExtraRuns,
         Bug::OneZoneIsNoise,

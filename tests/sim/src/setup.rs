@@ -19,7 +19,7 @@ use crate::world::{Event, World};
 
 const SECOND_US: u64 = 1_000_000;
 /// No fault is injected before this time, so that the group can form and get its first resources.
-pub(crate) const CALM_US: u64 = 3 * SECOND_US;
+pub(crate) const QUIET_US: u64 = 3 * SECOND_US;
 /// The length of the maintenance of a trial.
 pub(crate) const TRIAL_WINDOW_S: u64 = 20;
 /// The name and the schedule of the push check of a trial.
@@ -67,7 +67,7 @@ impl World {
         }
         for c in 0..self.plan.clients {
             self.clients.push(Client::default());
-            self.at(if c == 0 { 1_500_000 } else { CALM_US }, Event::ClientTurn { c });
+            self.at(if c == 0 { 1_500_000 } else { QUIET_US }, Event::ClientTurn { c });
         }
         let members = (0..self.plan.members).map(|m| self.members[m].record(m)).collect();
         let init = InitCluster {
@@ -91,7 +91,7 @@ impl World {
             first.extend(timed_route());
         }
         self.clients[0].script.push_back(Ask::Put(first));
-        self.at(CALM_US, Event::Nemesis);
+        self.at(QUIET_US, Event::Nemesis);
         self.at(self.plan.chaos_us, Event::Progress);
     }
 

@@ -14,10 +14,10 @@ use crate::checks::assign::{self, SlotSpan};
 /// How many outages a list keeps. Scattered bad runs are an outage each, and an alert joins them.
 const OUTAGES_KEPT: usize = 8;
 /// An outage is over only after good runs for this many intervals.
-const CALM_INTERVALS: i64 = 2;
+const RECOVERY_INTERVALS: i64 = 2;
 /// If only some runs fail, a few good runs in a row prove nothing. So an outage is over only after
 /// this many times its usual number of good runs per bad run. Chance does that in 1 of 150 cases.
-const CALM_FACTOR: u64 = 5;
+const RECOVERY_FACTOR: u64 = 5;
 /// The same factor for beginning another outage in an episode. Scattered failures can go on for
 /// thousands of runs, and chance must not cut them into pieces.
 const RELAPSE_FACTOR: u64 = 15;
@@ -29,29 +29,30 @@ pub(crate) fn round_us(outage: &BadRuns) -> i64 {
     (if outage.pace_us == 0 { outage.interval_us } else { outage.pace_us }) as i64
 }
 
-fn calm_us(outage: &BadRuns) -> i64 {
-    round_us(outage).saturating_mul(CALM_INTERVALS)
+fn recovery_us(outage: &BadRuns) -> i64 {
+    round_us(outage).saturating_mul(RECOVERY_INTERVALS)
 }
 
 /// Planned runs are missing from a longer time without results.
 fn gap_us(outage: &BadRuns) -> i64 {
-    (outage.interval_us as i64).saturating_mul(CALM_INTERVALS)
+    (outage.interval_us as i64).saturating_mul(RECOVERY_INTERVALS)
 }
 
 /// Whether enough good runs have followed the last bad run to say that the outage is over.
 pub(crate) fn is_over(outage: &BadRuns) -> bool {
-    is_calm(outage, CALM_FACTOR)
+    has_recovered(outage, RECOVERY_FACTOR)
 }
 
 /// Whether the newest runs are good, although they are still too few to end the outage.
 pub(crate) fn seems_over(outage: &BadRuns) -> bool {
     let is_full_round = outage.newest_good_us - outage.last_us >= round_us(outage);
     outage.good_after > 0
-        && (outage.good_between == 0 || is_full_round && is_beyond_chance(outage, CALM_FACTOR))
+        && (outage.good_between == 0 || is_full_round && is_beyond_chance(outage, RECOVERY_FACTOR))
 }
 
-fn is_calm(outage: &BadRuns, factor: u64) -> bool {
-    outage.newest_good_us - outage.last_us >= calm_us(outage) && is_beyond_chance(outage, factor)
+fn has_recovered(outage: &BadRuns, factor: u64) -> bool {
+    outage.newest_good_us - outage.last_us >= recovery_us(outage)
+        && is_beyond_chance(outage, factor)
 }
 
 fn is_beyond_chance(outage: &BadRuns, factor: u64) -> bool {
@@ -71,7 +72,7 @@ pub(crate) fn ends_in_gap(outage: &BadRuns) -> bool {
 
 /// Whether an outage has gone on long enough to tell the share of bad runs by itself.
 pub(crate) fn is_sustained(outage: &BadRuns) -> bool {
-    outage.last_us - outage.first_us >= calm_us(outage)
+    outage.last_us - outage.first_us >= recovery_us(outage)
 }
 
 /// Whether the newest run of an outage is so old that newer ones must be missing.
@@ -158,11 +159,11 @@ pub(crate) fn count_in_list(outages: &mut Vec<BadRuns>, span: &SlotSpan<'_>, cla
         return;
     }
     let Some(runs) = Runs::of(span) else { return };
-    count(outages, runs, class, CALM_FACTOR);
+    count(outages, runs, class, RECOVERY_FACTOR);
     outages.drain(..outages.len().saturating_sub(OUTAGES_KEPT));
 }
 
-fn count(outages: &mut Vec<BadRuns>, runs: Runs, class: Class, calm_factor: u64) {
+fn count(outages: &mut Vec<BadRuns>, runs: Runs, class: Class, recovery_factor: u64) {
     match class {
         Class::Good => {
             let mut until_us = i64::MAX;
@@ -173,9 +174,9 @@ fn count(outages: &mut Vec<BadRuns>, runs: Runs, class: Class, calm_factor: u64)
             }
         }
         Class::Bad => {
-            let earlier = outages.iter().rposition(|o| o.first_us - calm_us(o) <= runs.last_us);
+            let earlier = outages.iter().rposition(|o| o.first_us - recovery_us(o) <= runs.last_us);
             let goes_on = |o: &&mut BadRuns| {
-                !is_calm(o, calm_factor) || runs.first_us - o.last_us < calm_us(o)
+                !has_recovered(o, recovery_factor) || runs.first_us - o.last_us < recovery_us(o)
             };
             if let Some(outage) = earlier.map(|place| &mut outages[place]).filter(goes_on) {
                 return count_bad(outage, runs);
@@ -201,7 +202,7 @@ pub(crate) fn count_with_relapses(
 ) {
     let Some(runs) = Runs::of(span).filter(|_| class != Class::Missed) else { return };
     let first = outages.first().unwrap_or(newest);
-    if runs.last_us < first.first_us - calm_us(first) {
+    if runs.last_us < first.first_us - recovery_us(first) {
         return;
     }
     outages.push(*newest);

@@ -15,10 +15,10 @@ use super::open_events::OpenEvents;
 use super::{bad_runs, budget, detection_time, feed, packing};
 
 /// An outage is over after this many good steps.
-const CALM_STEPS: u64 = 2;
+const RECOVERY_STEPS: u64 = 2;
 /// With little traffic, the good events must also be so many that the outage would have spoiled
 /// this many thousandths of an event. Chance does that in 1 of 150 cases.
-const CALM_MILLI_EVENTS: u64 = 5_000;
+const RECOVERY_MILLI_EVENTS: u64 = 5_000;
 /// Errors below this burn rate are background, if an outage follows them.
 const BACKGROUND_BURN: u64 = 3;
 /// An outage begins where the share of errors rises by this factor over the background.
@@ -69,7 +69,7 @@ impl<'a> Points<'a> {
             let (before, own) = (self.counts(&(time.start..point.start)), self.counts(point));
             ratio_ppm(&before) < self.background_ppm
                 && before.bad < all.bad / 2
-                && own.bad >= CALM_MILLI_EVENTS
+                && own.bad >= RECOVERY_MILLI_EVENTS
                 && ratio_ppm(&own) >= ONSET_RISE * ratio_ppm(&before)
         };
         let inner = |point: &Range<i64>| time.start < point.start && point.start < time.end;
@@ -156,12 +156,12 @@ impl<'a> Points<'a> {
         failing
     }
 
-    /// Joins the failing points after `from_us` that have no calm between them.
+    /// Joins the failing points after `from_us` that have no recovery between them.
     fn bursts(&self, seed: Option<Range<i64>>, from_us: i64) -> Vec<Range<i64>> {
         let mut bursts = Vec::from_iter(seed);
         for point in self.failing(from_us) {
             match bursts.last_mut() {
-                Some(last) if !self.is_calm(last, point.start) => last.end = point.end,
+                Some(last) if !self.has_recovered(last, point.start) => last.end = point.end,
                 Some(_) | None => bursts.push(point),
             }
         }
@@ -169,15 +169,15 @@ impl<'a> Points<'a> {
     }
 
     /// Whether the points from the end of `burst` until `until_us` show that it is over.
-    fn is_calm(&self, burst: &Range<i64>, until_us: i64) -> bool {
-        let least_us = CALM_STEPS * step_us(self.ledger);
+    fn has_recovered(&self, burst: &Range<i64>, until_us: i64) -> bool {
+        let least_us = RECOVERY_STEPS * step_us(self.ledger);
         if until_us - burst.end < least_us as i64 {
             return false;
         }
         let (during, after) = (self.counts(burst), self.counts(&(burst.end..until_us)));
         let spoiled = scaled(after.good, during.bad, during.good.saturating_add(during.bad));
         after.planned >= least_us
-            && (self.feed.unit() == CountUnit::Time || spoiled >= CALM_MILLI_EVENTS)
+            && (self.feed.unit() == CountUnit::Time || spoiled >= RECOVERY_MILLI_EVENTS)
     }
 
     /// Whether the errors of a time are enough to keep the rule's short window over its limit.
@@ -192,7 +192,7 @@ impl<'a> Points<'a> {
     fn joins(&self, earlier: &Range<i64>, later: &Range<i64>) -> bool {
         let is_thin = |time: &Range<i64>| {
             let own = self.counts(time);
-            own.bad < own.good && (!self.is_large(time) || !self.is_calm(time, later.start))
+            own.bad < own.good && (!self.is_large(time) || !self.has_recovered(time, later.start))
         };
         later.start - earlier.end < self.rule.short_us as i64
             && !self.is_large(later)
@@ -224,9 +224,9 @@ impl<'a> Points<'a> {
             ..BadRuns::default()
         };
         let until_us = until_us.min(self.feed.data_until_us).min(complete_until_us(self.feed));
-        if self.is_calm(time, until_us) {
+        if self.has_recovered(time, until_us) {
             let after = self.counts(&(time.end..until_us));
-            let next = self.counts(&(time.end..time.end + (CALM_STEPS * step_us) as i64));
+            let next = self.counts(&(time.end..time.end + (RECOVERY_STEPS * step_us) as i64));
             let unseen_us = if next.planned > 0 { 0 } else { until_us - after.planned as i64 };
             (runs.good_after, runs.newest_good_us) = (after.good, until_us);
             runs.first_good_us = time.end.max(unseen_us);

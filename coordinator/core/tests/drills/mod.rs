@@ -126,15 +126,15 @@ fn drill_changes_no_record_of_the_originals() {
         state.rows().filter(|(table, ..)| !own.contains(table)).collect::<Vec<_>>()
     };
     let resources = vec![down_for(30), objective(999_000, 500_000)];
-    let (mut drilled, mut calm) = (Bench::new(resources.clone()), Bench::new(resources));
+    let (mut drilled, mut quiet) = (Bench::new(resources.clone()), Bench::new(resources));
 
     drilled.start(false, DrillDelivery::Marked, 0);
 
     for _ in 0..40 {
         drilled.run(10);
         drilled.answer(true);
-        calm.run(10);
-        assert_eq!(originals(&drilled), originals(&calm));
+        quiet.run(10);
+        assert_eq!(originals(&drilled), originals(&quiet));
     }
     assert_eq!(drilled.gap("partial_errors"), None);
 }

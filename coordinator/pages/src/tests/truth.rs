@@ -246,14 +246,14 @@ fn dead_coordinator_is_named_and_not_counted() {
     let members = members.map(|(name, is_up)| json!({"name": name, "reachable": is_up}));
     let site = site_with(json!({"members": members}));
 
-    let calm = overview(&site, &view(&[UP], &[]));
+    let quiet = overview(&site, &view(&[UP], &[]));
     let down = view(&[UP, (1, "down")], &[&alert("probe:checkout/down", "page")]);
 
     assert_eq!(
-        head(&calm)[..3],
+        head(&quiet)[..3],
         ["warn", "a coordinator is silent", "Coordinator c is unreachable."]
     );
-    assert!(words(&calm).contains("2 of 3 coordinators"), "{calm}");
+    assert!(words(&quiet).contains("2 of 3 coordinators"), "{quiet}");
     assert!(head(&overview(&site, &down))[3].contains("Coordinator c is unreachable."));
 }
 

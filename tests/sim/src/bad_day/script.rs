@@ -144,10 +144,10 @@ impl Script {
             [first, second].iter().any(|t| [TaskStalls, Freeze, MemberCutOff].contains(t));
         let is_single = rng.percent(40) && ![first, second].iter().any(needs_three);
         // The first seeds have each trouble alone, with an outage.
-        let is_calm = seed >= kinds && rng.percent(15);
+        let has_recovered = seed >= kinds && rng.percent(15);
         Script {
             troubles,
-            outage_s: if is_calm { None } else { Some(outage_s) },
+            outage_s: if has_recovered { None } else { Some(outage_s) },
             repair_s: outage_s + OUTAGE_S,
             interval_s: *rng.pick(&[1, 2, 5]),
             has_slo: rng.percent(40),

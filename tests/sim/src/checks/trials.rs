@@ -32,7 +32,7 @@ pub(super) const JOB: &str = "default/job";
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Step {
     /// An upgrade is completed, and the alerts of the earlier faults resolve.
-    Calm(Kind),
+    Recover(Kind),
     /// A game day runs.
     GameDay(GameDayTrial),
     /// All probers are cut off, and the coordinator with this id.
@@ -65,7 +65,7 @@ pub(crate) struct Trial {
     step: Step,
     /// How long the step has lasted.
     seconds: u64,
-    /// The cluster time at which the calm ended.
+    /// The cluster time at which the recovery ended.
     began_us: i64,
 }
 
@@ -136,7 +136,7 @@ impl World {
             _ => return,
         };
         self.phase = Phase::Heal;
-        self.checks.trial = Some(Trial { step: Step::Calm(kind), seconds: 0, began_us: 0 });
+        self.checks.trial = Some(Trial { step: Step::Recover(kind), seconds: 0, began_us: 0 });
         for m in 0..self.members.len() {
             self.members[m].restart_us = None;
         }
@@ -147,7 +147,7 @@ impl World {
     pub(super) fn trial_turn(&mut self, mut trial: Trial) {
         trial.seconds += 1;
         let outcome = match trial.step {
-            Step::Calm(kind) => self.calm(&mut trial, kind),
+            Step::Recover(kind) => self.recover(&mut trial, kind),
             Step::GameDay(day) => match self.follow_game_day(day, trial.seconds) {
                 None => Outcome::Waits,
                 Some(Ok(what)) => Outcome::Passed(what),
@@ -205,7 +205,7 @@ impl World {
         })
     }
 
-    fn calm(&mut self, trial: &mut Trial, kind: Kind) -> Outcome {
+    fn recover(&mut self, trial: &mut Trial, kind: Kind) -> Outcome {
         let Some(state) =
             self.leader_state().filter(|state| state.meta().version == COMMAND_VERSION)
         else {

@@ -4,7 +4,7 @@ use crate::rng::Rng;
 
 /// No failure begins after this time.
 const BUSY_S: u64 = 1_800;
-/// The length of a shift, which ends with a calm time.
+/// The length of a shift, which ends with a recovery period.
 pub(super) const SHIFT_S: u64 = BUSY_S + 2_100;
 /// The `groupWait` of a route with `groupBy`.
 const GROUP_WAIT_S: u64 = 5;

@@ -1,14 +1,14 @@
 //! Decides when an outage is over for its pages and its incident.
 //!
-//! An outage is over when its subject is deleted, or when it has been calm for long enough and no
+//! An outage is over when its subject is deleted, or when it has been good for long enough and no
 //! alert of its probe still fires. A burn alert does not count, because its windows outlast the
-//! failure. The *calm time* is the recovery period of the manual. With runs every 30 s:
+//! failure. With runs every 30 s:
 //!
 //! | Time | Runs | State |
 //! |---|---|---|
 //! | 10:00 | bad | failing |
 //! | 10:05 | good | recovering; over at 10:08 |
-//! | 10:07 | one bad, of five | failing; the calm time grows from 3 to 6 min |
+//! | 10:07 | one bad, of five | failing; the recovery period grows from 3 to 6 min |
 //! | 10:07:30 | good | recovering; over at 10:13:30 |
 //! | 10:10 | missing for 2 min | recovering; over at 10:15:30 |
 
@@ -23,9 +23,9 @@ use crate::slo::{self, bad_runs, burn};
 use crate::state::State;
 use crate::table::path_key;
 
-/// The calm time of an outage without relapses, and its limit.
-const CALM_INTERVALS: i64 = 30;
-pub(super) const CALM_MAX_US: i64 = 3 * MINUTE_US;
+/// The recovery period of an outage without relapses, and its limit.
+const RECOVERY_PERIOD_INTERVALS: i64 = 30;
+pub(super) const RECOVERY_PERIOD_MAX_US: i64 = 3 * MINUTE_US;
 /// Each relapse adds that time again, up to ten times as much in all.
 const RELAPSES_MAX: u32 = 9;
 /// A subject has recovered after good results for this many intervals. If only a part of them was
@@ -75,22 +75,22 @@ pub(crate) fn judge(state: &State, outage: &OutageRecord) -> Judgement {
         return OutageState::Recovering.into();
     }
     let interval_us = check.map(|c| c.interval_us).or(outage.runs.map(|runs| runs.interval_us));
-    let calm_us = calm_us(outage, interval_us.unwrap_or(0) as i64);
+    let recovery_us = recovery_us(outage, interval_us.unwrap_or(0) as i64);
     let (since_us, watched_us) = match subject.kind() {
         SubjectKind::Check if check.and_then(checks::push_spec).is_none() => {
-            outage.calm.map_or((0, 0), |calm| (calm.since_us, calm.watched_us))
+            outage.calm.map_or((0, 0), |recovery| (recovery.since_us, recovery.watched_us))
         }
         SubjectKind::Objective => {
             let fired_us = episodes().map(|episode| episode.fired_at_us).max().unwrap_or(0);
-            (fired_us, outage.calm.map_or(0, |calm| calm.watched_us))
+            (fired_us, outage.calm.map_or(0, |recovery| recovery.watched_us))
         }
         // The next report of a job may be due in a week, so the clock decides.
         SubjectKind::Check | SubjectKind::Certificate | SubjectKind::Other => {
-            let good_us = outage.calm.map_or(0, |calm| calm.since_us).min(state.now());
-            (episodes().map(|episode| episode.resolved_at_us).fold(good_us, i64::max), calm_us)
+            let good_us = outage.calm.map_or(0, |recovery| recovery.since_us).min(state.now());
+            (episodes().map(|episode| episode.resolved_at_us).fold(good_us, i64::max), recovery_us)
         }
     };
-    let ends_at_us = Some(since_us + calm_us).filter(|_| watched_us >= calm_us);
+    let ends_at_us = Some(since_us + recovery_us).filter(|_| watched_us >= recovery_us);
     if ends_at_us.is_some_and(|at_us| at_us <= state.now()) {
         return OutageState::Over.into();
     }
@@ -98,11 +98,11 @@ pub(crate) fn judge(state: &State, outage: &OutageRecord) -> Judgement {
 }
 
 /// For how much longer the results of a check must be good before its outage is over.
-pub(crate) fn calm_left_us(state: &State, outage: &OutageRecord) -> Option<i64> {
+pub(crate) fn recovery_left_us(state: &State, outage: &OutageRecord) -> Option<i64> {
     let check = subjects::check(state, subjects::of(outage))?;
-    let calm = outage.calm.filter(|calm| calm.since_us != 0)?;
-    let passed_us = calm.watched_us.min(state.now() - calm.since_us);
-    Some(calm_us(outage, check.interval_us as i64) - passed_us)
+    let recovery = outage.calm.filter(|recovery| recovery.since_us != 0)?;
+    let passed_us = recovery.watched_us.min(state.now() - recovery.since_us);
+    Some(recovery_us(outage, check.interval_us as i64) - passed_us)
 }
 
 /// The earliest time at which an outage is over, if no run fails again. `None` without a good run.
@@ -111,16 +111,16 @@ pub(super) fn earliest_end_us(state: &State, outage: &OutageRecord) -> Option<i6
         return Some(at_us);
     }
     let check = subjects::check(state, subjects::of(outage))?;
-    let calm = outage.calm.filter(|calm| calm.since_us != 0)?;
+    let recovery = outage.calm.filter(|recovery| recovery.since_us != 0)?;
     let interval_us = check.interval_us as i64;
-    let calm_us = calm_us(outage, interval_us);
+    let recovery_us = recovery_us(outage, interval_us);
     // Missing results delay the end, and the last result vouches for one interval.
-    let watched_at_us = calm.until_us + calm_us - calm.watched_us - interval_us;
-    Some(watched_at_us.max(calm.since_us + calm_us))
+    let watched_at_us = recovery.until_us + recovery_us - recovery.watched_us - interval_us;
+    Some(watched_at_us.max(recovery.since_us + recovery_us))
 }
 
-fn calm_us(outage: &OutageRecord, interval_us: i64) -> i64 {
-    if bugs::is_active(Bug::NoTimeToCalm) {
+fn recovery_us(outage: &OutageRecord, interval_us: i64) -> i64 {
+    if bugs::is_active(Bug::NoRecoveryPeriod) {
         return 0;
     }
     // A node with the old certificate may answer only one run in several.
@@ -128,7 +128,7 @@ fn calm_us(outage: &OutageRecord, interval_us: i64) -> i64 {
         SubjectKind::Certificate => RELAPSES_MAX / 2,
         SubjectKind::Check | SubjectKind::Objective | SubjectKind::Other => outage.relapses,
     };
-    let once_us = interval_us.saturating_mul(CALM_INTERVALS).min(CALM_MAX_US);
+    let once_us = interval_us.saturating_mul(RECOVERY_PERIOD_INTERVALS).min(RECOVERY_PERIOD_MAX_US);
     once_us * i64::from(1 + times.min(RELAPSES_MAX))
 }
 

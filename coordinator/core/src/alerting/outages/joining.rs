@@ -121,7 +121,7 @@ fn add(
         .all(|earlier| episode.is_urgent() && !earlier.is_urgent());
     if is_first && let Some(runs) = runs {
         outage.runs = Some(runs);
-        outage.calm = Some(results::calm_after(&runs));
+        outage.calm = Some(results::recovery_after(&runs));
         outage.is_partial = is_partial;
         outage.relapses = if is_partial { PARTIAL_RELAPSES } else { 0 };
     }

@@ -105,26 +105,26 @@ fn has_only_past_alerts(state: &State, outage: &OutageRecord) -> bool {
 }
 
 fn count_good(outage: &mut OutageRecord, span: &SlotSpan<'_>) {
-    let calm = outage.calm.get_or_insert_default();
+    let recovery = outage.calm.get_or_insert_default();
     let (schedule, slots) = span.as_slots();
-    let first_n = slots.start.max(schedule.first_at_or_after(calm.failed_at_us + 1));
+    let first_n = slots.start.max(schedule.first_at_or_after(recovery.failed_at_us + 1));
     let Some(count) = slots.end.checked_sub(first_n).filter(|n| *n > 0) else {
         return;
     };
     let first_us = schedule.due(first_n);
     let until_us = span.last_us().saturating_add_unsigned(span.assignment.interval_us);
-    if calm.since_us == 0 {
-        calm.since_us = first_us;
+    if recovery.since_us == 0 {
+        recovery.since_us = first_us;
     }
-    calm.good += count;
-    calm.watched_us += (until_us - first_us.max(calm.until_us)).max(0);
-    calm.until_us = calm.until_us.max(until_us);
+    recovery.good += count;
+    recovery.watched_us += (until_us - first_us.max(recovery.until_us)).max(0);
+    recovery.until_us = recovery.until_us.max(until_us);
 }
 
 fn count_bad(state: &State, outage: &mut OutageRecord, span: &SlotSpan<'_>) {
     let failed_at_us = span.last_us();
-    let mut calm = outage.calm.unwrap_or_default();
-    if failed_at_us <= calm.failed_at_us {
+    let mut recovery = outage.calm.unwrap_or_default();
+    if failed_at_us <= recovery.failed_at_us {
         return;
     }
     // The pause after a long failure says nothing about the share of the runs that fail.
@@ -135,18 +135,18 @@ fn count_bad(state: &State, outage: &mut OutageRecord, span: &SlotSpan<'_>) {
     {
         *runs = BadRuns { good_after: 0, first_good_us: 0, newest_good_us: 0, ..*runs };
     }
-    calm.bad += span.count;
-    let share_ppm = calm.bad.saturating_mul(1_000_000) / (calm.good + calm.bad).max(1);
+    recovery.bad += span.count;
+    let share_ppm = recovery.bad.saturating_mul(1_000_000) / (recovery.good + recovery.bad).max(1);
     let matters = share_ppm >= MATTERS_PPM && is_seen_by_quorum(state, outage, span)
         || firing_ppm(state, outage).is_some_and(|firing_ppm| share_ppm >= firing_ppm);
     if matters {
-        let pause_us = if calm.since_us == 0 { 0 } else { failed_at_us - calm.since_us };
+        let pause_us = if recovery.since_us == 0 { 0 } else { failed_at_us - recovery.since_us };
         let pace_us = outage.runs.map(|runs| runs.pace_us).filter(|us| *us != 0);
         let round_us = pace_us.unwrap_or(span.assignment.interval_us);
         outage.relapses += u32::from(pause_us > round_us as i64);
-        calm = Calm { failed_at_us, ..Calm::default() };
+        recovery = Calm { failed_at_us, ..Calm::default() };
     }
-    outage.calm = Some(calm);
+    outage.calm = Some(recovery);
 }
 
 /// Whether the last failure of an outage was several bad runs in a row.
@@ -158,11 +158,11 @@ fn has_ended_with_streak(state: &State, outage: &OutageRecord, span: &SlotSpan<'
     })
 }
 
-/// Whether enough probers have had a bad run during the calm time. One broken path must not keep a
+/// Whether enough probers have had a bad run during the recovery period. One broken path must not keep a
 /// page open.
 fn is_seen_by_quorum(state: &State, outage: &OutageRecord, span: &SlotSpan<'_>) -> bool {
     let AssignmentRecord { check, prober, .. } = span.assignment;
-    let since_us = outage.calm.map_or(0, |calm| calm.failed_at_us);
+    let since_us = outage.calm.map_or(0, |recovery| recovery.failed_at_us);
     let limit_us = subjects::of(outage).limit_us;
     let evaluation = Evaluation::of(state, check);
     if subjects::is_regional(outage) || limit_us != 0 && !evaluation.has_zones() {
@@ -250,8 +250,8 @@ fn without_pauses<'a>(spans: &[SlotSpan<'a>], limit_us: u64) -> Vec<SlotSpan<'a>
     kept
 }
 
-/// The calm time so far, for an outage that begins with these results.
-pub(super) fn calm_after(runs: &BadRuns) -> Calm {
+/// The recovery period so far, for an outage that begins with these results.
+pub(super) fn recovery_after(runs: &BadRuns) -> Calm {
     Calm {
         failed_at_us: runs.last_us,
         since_us: runs.first_good_us,

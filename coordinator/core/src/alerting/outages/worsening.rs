@@ -202,7 +202,7 @@ fn further_zones(state: &State, outage: &OutageRecord) -> Option<BadRuns> {
         // A zone that flaps is news only once.
         let has_worked = working_since_us != 0
             && (working_since_us < notified_us
-                || failing_since_us - working_since_us >= ending::CALM_MAX_US);
+                || failing_since_us - working_since_us >= ending::RECOVERY_PERIOD_MAX_US);
         has_worked
             && failing_since_us > covered_until_us(notified, round_us)
             && failing_since_us.abs_diff(first_us) > round_us
@@ -240,10 +240,11 @@ pub(crate) fn follow_points(state: &mut State, episode: &EpisodeRecord) {
         if runs.good_after == 0 { 0 } else { runs.newest_good_us - runs.first_good_us };
     let key = outage.key();
     if let Some(outage) = state.outages.get_mut(&key) {
-        let is_relapse = outage.calm.is_some_and(|calm| calm.watched_us > 0) && watched_us == 0;
+        let is_relapse =
+            outage.calm.is_some_and(|recovery| recovery.watched_us > 0) && watched_us == 0;
         outage.relapses += u32::from(is_relapse);
         outage.runs = Some(runs);
-        outage.calm = Some(Calm { watched_us, ..results::calm_after(&runs) });
+        outage.calm = Some(Calm { watched_us, ..results::recovery_after(&runs) });
     }
     follow_results(state, &key);
 }

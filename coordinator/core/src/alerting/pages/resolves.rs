@@ -84,11 +84,11 @@ fn dropped_rows(steps: &[(Key, Step)]) -> BTreeSet<Key> {
     dropped.map(|(key, _)| key.clone()).collect()
 }
 
-/// Whether the outages of an episode recover, and have the shortest calm time or little of it left.
+/// Whether the outages of an episode recover, and have the shortest recovery period or little of it left.
 fn is_about_to_end(state: &State, episode: &EpisodeRecord) -> bool {
     let ends_soon = |outage: &OutageRecord| {
         outage.relapses == 0
-            || ending::calm_left_us(state, outage).is_some_and(|left_us| left_us <= MINUTE_US)
+            || ending::recovery_left_us(state, outage).is_some_and(|left_us| left_us <= MINUTE_US)
     };
     let mut outages = subjects::outages_of(state, episode);
     outages.all(|outage| outage.state() == OutageState::Recovering && ends_soon(outage))

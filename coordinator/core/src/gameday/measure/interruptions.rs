@@ -9,7 +9,7 @@ use probity_evaluator::probers_needed;
 use probity_proto::times::measured;
 use probity_proto::zone;
 
-use super::tracks::{self, Times, Track, calm_us, is_sparse};
+use super::tracks::{self, Times, Track, is_sparse, recovery_us};
 
 /// This many separate failures in a zone are not isolated, if they take this much of the time.
 const SCATTERED_MIN: usize = 4;
@@ -102,7 +102,7 @@ pub(in crate::gameday) fn find(
         // A steady latency also begins with a gap, but its later requests wait too.
         let is_slow =
             |hang: &Range<i64>| own.iter().any(|t| t.waiting.contain(hang.end + step_us as i64));
-        hangs.retain(|hang| length_us(hang) > calm_us(step_us) || !is_slow(hang));
+        hangs.retain(|hang| length_us(hang) > recovery_us(step_us) || !is_slow(hang));
         add(Kind::Hang, zone, step_us, hangs);
     }
     for track in all() {
@@ -111,10 +111,10 @@ pub(in crate::gameday) fn find(
         add(Kind::Pause, track.prober, 2 * track.step_us, pauses);
         let fails = |at_us| !track.has_failed_before && track.lacks_answer(at_us);
         let failures = tracks::when(&edges, fails);
-        add(Kind::OneProber, track.prober, calm_us(track.step_us), failures);
+        add(Kind::OneProber, track.prober, recovery_us(track.step_us), failures);
     }
     let gaps = tracks::when(&edges, |at_us| !all().any(|track| track.has_run(at_us)));
-    add(Kind::NoRuns, "", calm_us(step_us), gaps);
+    add(Kind::NoRuns, "", recovery_us(step_us), gaps);
     found
 }
 
@@ -126,7 +126,7 @@ fn scattered(zone: &[&Track<'_>], edges: &[i64], time: &Range<i64>) -> Option<Ra
     let Times(failures) = Times::of(own.iter().flatten().cloned());
     // A track has joined the failures that are close together.
     let is_long =
-        |failure: &Range<i64>| zone.iter().all(|t| length_us(failure) > calm_us(t.step_us));
+        |failure: &Range<i64>| zone.iter().all(|t| length_us(failure) > recovery_us(t.step_us));
     if own.len() < probers_needed(zone.len())
         || failures.len() < SCATTERED_MIN && !failures.iter().any(is_long)
         || 100 * failed_us < SCATTERED_PERCENT * length_us(time) * zone.len() as u64

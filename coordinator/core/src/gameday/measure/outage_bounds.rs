@@ -13,7 +13,7 @@ use std::ops::Range;
 use probity_proto::v1::{Delay, TimeBounds};
 
 use super::interruptions::Interruption;
-use super::tracks::{self, Times, Track, calm_us};
+use super::tracks::{self, Times, Track, recovery_us};
 
 /// The outages of a target, or of a probe. One that is not over ends at `i64::MAX`.
 #[derive(Debug, Default)]
@@ -105,9 +105,10 @@ impl DownTime {
         let end_us = at_us.min(self.watched_until_us);
         let Times(unrest) = Times::of(self.unrest.iter().cloned().chain(Some(end_us..i64::MAX)));
         unrest.iter().any(|next| {
-            let is_calm = next.start.saturating_sub(quiet_us) >= calm_us(self.step_us) as i64;
+            let has_recovered =
+                next.start.saturating_sub(quiet_us) >= recovery_us(self.step_us) as i64;
             quiet_us = quiet_us.max(next.end);
-            is_calm
+            has_recovered
         })
     }
 }
@@ -182,7 +183,7 @@ pub(in crate::gameday) fn measure(
         |t: &Range<i64>| length_us(t) + step_us.min(t.start.abs_diff(time.start)) + late_us;
     let at_worst = observers.when(|at_us| observers.is_down(at_us) || observers.is_blind(at_us));
     // The first failure after the injection is the fault's own, however short it is.
-    let own = unrest.first().filter(|t| t.start.abs_diff(time.start) < calm_us(step_us));
+    let own = unrest.first().filter(|t| t.start.abs_diff(time.start) < recovery_us(step_us));
     let is_stray =
         |t: &&Range<i64>| length_us(t) < 2 * step_us && t.end < time.end && Some(*t) != own;
     let strays = Times::of(unrest.iter().filter(is_stray).cloned());

@@ -15,23 +15,23 @@ use std::ops::Range;
 use probity_proto::v1::RunStreak;
 
 /// Failures have ceased after this many good runs in a row.
-const CALM_RUNS: u64 = 10;
-/// A slow probe needs only the runs of this time, but at least `CALM_RUNS_MIN`.
-const CALM_US_MAX: u64 = 30_000_000;
-const CALM_RUNS_MIN: u64 = 3;
+const RECOVERY_RUNS: u64 = 10;
+/// A slow probe needs only the runs of this time, but at least `RECOVERY_RUNS_MIN`.
+const RECOVERY_US_MAX: u64 = 30_000_000;
+const RECOVERY_RUNS_MIN: u64 = 3;
 /// This many failures with good runs between them are not strays.
 const RECURRING: usize = 3;
-/// Failures that recur within this many calm times may be one outage with a small share.
-const SPARSE_CALMS: i64 = 6;
+/// Failures that recur within this many recovery periods may be one outage with a small share.
+const SPARSE_RECOVERIES: i64 = 6;
 
 /// For how long runs at this pace must be good to show that failures have ceased.
-pub(in crate::gameday) fn calm_us(step_us: u64) -> u64 {
-    (CALM_US_MAX / step_us.max(1)).clamp(CALM_RUNS_MIN, CALM_RUNS) * step_us
+pub(in crate::gameday) fn recovery_us(step_us: u64) -> u64 {
+    (RECOVERY_US_MAX / step_us.max(1)).clamp(RECOVERY_RUNS_MIN, RECOVERY_RUNS) * step_us
 }
 
 /// Whether runs at this pace are so far apart that a single bad one can stand for a real outage.
 pub(in crate::gameday) fn is_sparse(step_us: u64) -> bool {
-    step_us > CALM_US_MAX / CALM_RUNS
+    step_us > RECOVERY_US_MAX / RECOVERY_RUNS
 }
 
 /// Times that do not overlap, in their order.
@@ -96,7 +96,7 @@ impl<'a> Track<'a> {
             good.push(i64::MIN..first.from_us);
         }
         let Times(bad) = Times::of(times(|s| s.is_bad));
-        let calm_us = calm_us(step_us) as i64;
+        let recovery_us = recovery_us(step_us) as i64;
         let chains = |gap_us: i64| {
             let all = bad.chunk_by(move |a, b| {
                 b.start - a.end < gap_us && (a.end <= undo_us) == (b.start < undo_us)
@@ -105,7 +105,7 @@ impl<'a> Track<'a> {
         };
         let widened = |chain: &[Range<i64>]| {
             let gaps = chain.windows(2).map(|pair| pair[1].start - pair[0].end);
-            let margin_us = 2 * gaps.max().unwrap_or(0).min(calm_us);
+            let margin_us = 2 * gaps.max().unwrap_or(0).min(recovery_us);
             let Range { start, end } = whole(chain);
             let latest_us =
                 if chain[chain.len() - 1].start < undo_us { undo_us.max(end) } else { i64::MAX };
@@ -114,8 +114,8 @@ impl<'a> Track<'a> {
         Track {
             prober: &first.prober,
             good: Times::of(good),
-            failing: Times::of(chains(calm_us).map(whole).chain(bad.iter().cloned())),
-            suspect: Times::of(chains(SPARSE_CALMS * calm_us).map(widened)),
+            failing: Times::of(chains(recovery_us).map(whole).chain(bad.iter().cloned())),
+            suspect: Times::of(chains(SPARSE_RECOVERIES * recovery_us).map(widened)),
             waiting: Times::of(times(|s| s.is_wait)),
             step_us,
             late_us: current.clone().map(|s| s.late_us).max().unwrap_or(0),

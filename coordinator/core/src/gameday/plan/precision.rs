@@ -74,12 +74,12 @@ pub(in crate::gameday) fn warning(
     let step_us = step_us(state, plan, probe)?.max(1);
     footprint::failover(expectation)?;
     let limit_us = e.outage_max_us.max(e.within_us);
-    let calm_us = tracks::calm_us(step_us);
+    let recovery_us = tracks::recovery_us(step_us);
     let coarse = of_limit(probe, step_us, limit_us);
-    if coarse.is_none() && (limit_us..limit_us / 2 + calm_us).contains(&lasts_us) {
-        let [calm, needed] = [calm_us, limit_us + calm_us].map(format_duration);
+    if coarse.is_none() && (limit_us..limit_us / 2 + recovery_us).contains(&lasts_us) {
+        let [recovery, needed] = [recovery_us, limit_us + recovery_us].map(format_duration);
         return Some(format!(
-            "{probe} must be good for {calm} before the undo: write for: {needed}"
+            "{probe} must be good for {recovery} before the undo: write for: {needed}"
         ));
     }
     coarse

@@ -25,7 +25,7 @@ const REPEAT_US: u64 = 60_000_000;
 const RESOLVE_ATTEMPTS_MAX: u32 = 3 * 24 * 60;
 /// A page about a full disk ends after this long with a leader, because a disk can be full again at
 /// once, and a service manager restarts `up` every few seconds.
-const DISK_CALM_US: u64 = 60_000_000;
+const DISK_RECOVERY_US: u64 = 60_000_000;
 /// The limit for messages in progress. Others wait for the next look.
 const SENDING_MAX: usize = 64;
 
@@ -206,7 +206,7 @@ impl Watch {
         }
         let led_us = self.led_since_us.map_or(0, |since_us| look.mono_us.saturating_sub(since_us));
         for entry in self.entries.values_mut().filter(|entry| entry.page.resolved_at_us == 0) {
-            if !entry.page.disk_full || led_us >= DISK_CALM_US {
+            if !entry.page.disk_full || led_us >= DISK_RECOVERY_US {
                 entry.restart(look.wall_us.max(entry.page.fired_at_us + 1));
             }
         }

@@ -36,7 +36,7 @@ pub(in crate::gameday) fn is_open(day: &GameDayRecord, plan: &GameDayPlan, step:
 /// A probe with bad runs of its own cannot show what a fault does.
 pub(in crate::gameday) fn obstacle(state: &State, plan: &GameDayPlan) -> Option<String> {
     let restless = explored(&plan.expect).find(|e| {
-        state.now() - last_bad_us(state, &plan.namespace, &e.probe) < trial::calm_us(e)
+        state.now() - last_bad_us(state, &plan.namespace, &e.probe) < trial::recovery_us(e)
     })?;
     Some(format!("probe {} has bad runs without a fault", restless.probe))
 }

@@ -41,7 +41,7 @@ pub(super) fn last_bad_us(state: &State, namespace: &str, probe: &str) -> i64 {
 }
 
 /// For how long the runs must be good, so that scattered failures do not pass for a recovery.
-pub(super) fn calm_us(expected: &VerdictExpectation) -> i64 {
+pub(super) fn recovery_us(expected: &VerdictExpectation) -> i64 {
     expected.within_us as i64 / 2
 }
 
@@ -107,7 +107,7 @@ impl Trial<'_> {
         let Some(mut until_us) = self.proof_until_us() else { return false };
         // A probe that has begun to fail gets more time for its verdict.
         if self.last_bad_us().is_some() {
-            until_us += calm_us(self.expected);
+            until_us += recovery_us(self.expected);
         }
         self.was(Reading::Bad) || self.is_reported(until_us)
     }
@@ -117,15 +117,15 @@ impl Trial<'_> {
         let limit_us = self.undone_us().saturating_add_unsigned(expected.recovers_within_us);
         let (good, bad) = self.counts();
         // Failures that were rare during the fault need longer to show that they are over.
-        let calm_us = calm_us(expected) * if good > bad { 4 } else { 1 };
-        let good_until_us = self.last_bad_us().map_or(0, |at_us| at_us + calm_us);
+        let recovery_us = recovery_us(expected) * if good > bad { 4 } else { 1 };
+        let good_until_us = self.last_bad_us().map_or(0, |at_us| at_us + recovery_us);
         if self.last_bad_us() > Some(limit_us) {
             Recovery::Stuck
         } else if readings::probe(state, &plan.namespace, &expected.probe) == Reading::Good
             && self.is_reported(good_until_us.max(self.undone_us()))
         {
             Recovery::Done
-        } else if state.now() - limit_us > calm_us + self.patience_us {
+        } else if state.now() - limit_us > recovery_us + self.patience_us {
             Recovery::Unseen
         } else {
             Recovery::Awaited

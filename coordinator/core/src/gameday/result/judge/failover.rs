@@ -132,8 +132,10 @@ pub(super) fn doubt_about_failover(case: &Case<'_>, time: &DownTime) -> Option<S
     if undo_us.is_none_or(|at_us| time.has_ceased_by(at_us)) {
         return doubt_about_end(case, time);
     }
-    let (probe, calm) = (case.subject, exact(tracks::calm_us(time.step_us)));
-    Some(format!("{probe} was not good for {calm} before the undo, so it may not have been back"))
+    let (probe, recovery) = (case.subject, exact(tracks::recovery_us(time.step_us)));
+    Some(format!(
+        "{probe} was not good for {recovery} before the undo, so it may not have been back"
+    ))
 }
 
 /// Changes a line if a fault of its step was undone during one of these outages.
