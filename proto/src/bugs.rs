@@ -90,7 +90,7 @@ pub enum Bug {
     OldKeyTakesAll,
     /// A burn alert adds later outages to its closed incident.
     ClosedIncidentGrows,
-    /// Each relapse of a flapping service is a new incident.
+    /// Each recurrence of a flapping service is a new incident.
     NoRecoveryPeriod,
     /// A leader opens a new connection to ask another member to send, and stays if that fails.
     NewConnectionsNeeded,
@@ -108,8 +108,8 @@ pub enum Bug {
     ResolveWithoutAlert,
     /// An attempt after a time-out waits no longer for its answer.
     TimeoutIsRefusal,
-    /// A relapse in the recovery period stays on its old page, however long it lasts.
-    RelapseStaysQuiet,
+    /// A recurrence in the recovery period stays on its old page, however long it lasts.
+    RecurrenceStaysQuiet,
     /// A failing check waits for its next planned run.
     NoExtraRuns,
     /// A failure in one zone raises no alert, even if there is only one other zone.
@@ -175,7 +175,7 @@ pub const BUGS: &[(&str, Bug)] = &[
     ("repeats-revive", Bug::RepeatsRevive),
     ("resolve-without-alert", Bug::ResolveWithoutAlert),
     ("timeout-is-refusal", Bug::TimeoutIsRefusal),
-    ("relapse-stays-quiet", Bug::RelapseStaysQuiet),
+    ("recurrence-stays-quiet", Bug::RecurrenceStaysQuiet),
     ("no-extra-runs", Bug::NoExtraRuns),
     ("one-zone-is-noise", Bug::OneZoneIsNoise),
     ("burn-needs-two-zones", Bug::BurnNeedsTwoZones),

@@ -56,7 +56,7 @@ pub(crate) fn outage(outage: Outage) -> wire::Outage {
         ended_at: timestamp(outage.end_us),
         recovered_at,
         seconds: seconds_u(outage.length_us()),
-        relapses: outage.relapses,
+        relapses: outage.recurrences,
         end_unseen: outage.has_unseen_end(),
         bad_runs: outage.bad_runs,
         good_runs: outage.good_runs,

@@ -397,7 +397,7 @@ fn last_prober_to_see_a_recovery_is_not_sick() {
 }
 
 #[test]
-fn relapse_after_missed_runs_begins_with_its_first_bad_run() {
+fn recurrence_after_missed_runs_begins_with_its_first_bad_run() {
     let mut world = world();
     // The first failure must be too short for the alert.
     let mut web = team_probe("web", "shop");

@@ -104,7 +104,7 @@ fn flapping_service_is_one_page_even_if_no_alert_outlasts_the_wait() {
 }
 
 #[test]
-fn relapse_pages_anew_if_its_key_was_acknowledged_between_two_failures() {
+fn recurrence_pages_anew_if_its_key_was_acknowledged_between_two_failures() {
     let mut on_call = OnCall::new(to(&["pager"]), vec![watched("web", "a", 3, &[])]);
     flap(&mut on_call, 1);
     on_call.acknowledge_in("pager", "default/down#1");
@@ -188,7 +188,7 @@ fn resolve_of_a_cause_names_what_still_fails() {
 }
 
 #[test]
-fn outages_with_relapses_resolve_in_one_message() {
+fn outages_with_recurrences_resolve_in_one_message() {
     let all = ["a", "b", "c"];
     let mut on_call =
         OnCall::new(by_incident(2), all.map(|name| watched(name, "a", 3, &[])).into());
@@ -205,7 +205,7 @@ fn outages_with_relapses_resolve_in_one_message() {
 }
 
 #[test]
-fn silence_covers_relapses_but_not_the_next_incident() {
+fn silence_covers_recurrences_but_not_the_next_incident() {
     let mut on_call = OnCall::new(to(&["pager"]), vec![watched("web", "a", 3, &[])]);
     flap(&mut on_call, 1);
     silence(&mut on_call, 1);

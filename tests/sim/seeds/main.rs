@@ -170,15 +170,15 @@ fn shifts_with_rare_coincidences_break_no_rule() {
     for seed in [
         7_014_110,     // A burn alert spans an open page and an acknowledged one.
         9_200_102,     // The page at the end of a silence waits for its group.
-        9_200_215,     // A relapse ends within its silence, and its page must resolve.
+        9_200_215,     // A recurrence ends within its silence, and its page must resolve.
         9_200_360,     // Two targets of a list fail in the same second.
         9_300_080,     // A burn alert is renewed just after the outage of another target is over.
-        9_300_303,     // The first alert fires in a relapse, after a pause.
+        9_300_303,     // The first alert fires in a recurrence, after a pause.
         9_300_387, // Two probes with a common dependency fail in the same second, by themselves.
         27_010_669, // An incident is silenced before its cause fires, and then acknowledged.
         2_212_920_666, // A partial failure returns while another target's burn alert fires.
         3_189_219_848, // A silence ends between the bad runs of a partial failure.
-        3_189_219_921, // A target recovers and relapses before its burn alert is renewed.
+        3_189_219_921, // A target recovers and fails again before its burn alert is renewed.
         4_253_232_284, // A partial failure returns in full, and is acknowledged before its alert.
         4_253_232_435, // The slow rule of a partial failure is acknowledged before the fast one.
     ] {
@@ -196,12 +196,12 @@ fn faults_with_rare_coincidences_break_no_rule() {
         2_212_921_642, // Several targets of one burn alert have lasting recurrences.
         2_337_898_733, // A failing zone loses its prober, and the other zone recovers.
         2_337_898_839, // An outage begins while log time lags behind all clocks.
-        3_189_220_458, // A prober falls silent before a relapse that another reports late.
+        3_189_220_458, // A prober falls silent before a recurrence that another reports late.
         3_189_220_650, // A delivered alert moves to a new page.
         3_452_183_323, // A prober whose clock is ahead reports a recovery from the future.
         3_452_183_435, // A former prober's good runs are newer than all reported bad ones.
         4_253_232_178, // A prober with a wrong clock runs slots that its lost spool had missed.
-        4_253_232_324, // A relapse lasts, and gets its own message on the page that covered it.
+        4_253_232_324, // A recurrence lasts, and gets its own message on the page that covered it.
         3_875_761_806, // A prober restarts, and repeats its first slot with another result.
     ] {
         assert_no_violation(run, seed..seed + 1, "");
@@ -228,7 +228,7 @@ mod put_back_bugs {
     /// The judge of the weather finds these, in tests/sim/tests/weather.rs.
     const IN_WEATHER: [Bug; 8] = [
         Bug::NoRecoveryPeriod,
-        Bug::RelapseStaysQuiet,
+        Bug::RecurrenceStaysQuiet,
         Bug::NoExtraRuns,
         Bug::OneZoneIsNoise,
         Bug::BurnNeedsTwoZones,

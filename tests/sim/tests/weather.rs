@@ -114,7 +114,7 @@ fn each_event_in_several_places_is_notified_rightly() {
 /// Known faults: each with its put-back bug, its weather, and the complaint.
 const FAULTS: [(Bug, Setup, Kind, u64, &str); 8] = [
     (Bug::NoRecoveryPeriod, Setup::Plain, Kind::FlapsSlowly, 0, "pages"),
-    (Bug::RelapseStaysQuiet, Setup::Plain, Kind::Relapse, 0, "untold"),
+    (Bug::RecurrenceStaysQuiet, Setup::Plain, Kind::Recurrence, 0, "untold"),
     (Bug::AcknowledgementCoversAll, Setup::Plain, Kind::Cascade, 0, "untold"),
     (Bug::OneZoneIsNoise, Setup::TwoZones, Kind::DownInZone, 0, "untold"),
     (Bug::BurnNeedsTwoZones, Setup::ThreeZonesSlo, Kind::StaysDownInZone, 0, "untold"),

@@ -67,8 +67,8 @@ pub(crate) fn advance(state: &mut State) {
     renewals::update(state, &due);
     outages::update(state, due, renewals::classify);
     incidents::joining::update(state, after_maintenance::is_excused);
-    let relapsed = std::mem::take(&mut state.current.relapsed_rows);
-    pages::take_back(state, &relapsed, &[]);
+    let recurred = std::mem::take(&mut state.current.recurred_rows);
+    pages::take_back(state, &recurred, &[]);
     let changed = changed_namespaces(state);
     for namespace in &changed {
         pages::address(state, namespace);

@@ -20,7 +20,7 @@ const RECOVERY_INTERVALS: i64 = 2;
 const RECOVERY_FACTOR: u64 = 5;
 /// The same factor for beginning another outage in an episode. Scattered failures can go on for
 /// thousands of runs, and chance must not cut them into pieces.
-const RELAPSE_FACTOR: u64 = 15;
+const RECURRENCE_FACTOR: u64 = 15;
 /// How many past outages an episode keeps.
 const EPISODE_OUTAGES_KEPT: usize = 32;
 
@@ -194,7 +194,7 @@ fn count(outages: &mut Vec<BadRuns>, runs: Runs, class: Class, recovery_factor: 
 
 /// Counts the runs of `span` in a series of outages. Bad runs after a recovery begin
 /// another outage, so that the good time between them counts for neither.
-pub(crate) fn count_with_relapses(
+pub(crate) fn count_with_recurrences(
     outages: &mut Vec<BadRuns>,
     newest: &mut BadRuns,
     span: &SlotSpan<'_>,
@@ -206,7 +206,7 @@ pub(crate) fn count_with_relapses(
         return;
     }
     outages.push(*newest);
-    count(outages, runs, class, RELAPSE_FACTOR);
+    count(outages, runs, class, RECURRENCE_FACTOR);
     *newest = outages.pop().unwrap_or(*newest);
     limit(outages);
 }

@@ -67,8 +67,8 @@ pub(crate) struct CurrentCommand {
     pub(crate) zones_turned: BTreeSet<String>,
     /// The checks whose need for extra runs may have changed.
     pub(crate) replanned: BTreeSet<String>,
-    /// The rows of the outbox that need a new key, because their relapse has lasted.
-    pub(crate) relapsed_rows: Vec<Key>,
+    /// The rows of the outbox that need a new key, because their recurrence has lasted.
+    pub(crate) recurred_rows: Vec<Key>,
     /// The checks whose runs have shown that they may need other probers.
     pub(crate) misplaced: BTreeSet<String>,
     /// The checks and the times of the streaks of bad runs that ended during this command.

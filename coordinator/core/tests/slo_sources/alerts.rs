@@ -128,7 +128,7 @@ fn scattered_errors_of_a_small_service_are_one_outage() {
 
     let outage = outage::of(&world.state, episode(&world, "page-6h").expect("a page"));
     let outage = outage.expect("an outage");
-    assert_eq!((outage.status, outage.relapses), (Status::Failing, 0));
+    assert_eq!((outage.status, outage.recurrences), (Status::Failing, 0));
     assert!(outage.length_us() > 110 * MINUTE as u64, "{outage:?}");
 }
 

@@ -308,8 +308,8 @@ fn upgrade_pages_for_the_failures_that_an_older_release_blamed_on_a_prober() {
 }
 
 #[test]
-fn relapse_everywhere_pages_although_the_page_about_some_zones_is_open() {
-    for (relapse, notified) in
+fn recurrence_everywhere_pages_although_the_page_about_some_zones_is_open() {
+    for (recurrence, notified) in
         [(&[""][..], &["FIRING: shop is down ("][..]), (&["sin", "fra"], &[])]
     {
         let mut places = Places::healthy(&THREE, shop());
@@ -317,8 +317,8 @@ fn relapse_everywhere_pages_although_the_page_about_some_zones_is_open() {
         places.run(60);
         places.fail(&[]);
         assert_eq!(places.run(100), NOTHING);
-        places.fail(relapse);
-        // After a minute, any relapse pages.
+        places.fail(recurrence);
+        // After a minute, any recurrence pages.
         assert_notified(places.run(55), notified);
     }
 }

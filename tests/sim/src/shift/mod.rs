@@ -255,7 +255,7 @@ impl Shift {
                 Act::Delete => "shift: a probe was deleted",
             });
             if matches!(act, Act::Acknowledge | Act::AcknowledgeIncident)
-                && self.is_about_to_relapse(&family)
+                && self.is_about_to_recur(&family)
             {
                 self.counts.add("rare: a relapse just after the acknowledgement of a recovery");
             }
@@ -264,7 +264,7 @@ impl Shift {
     }
 
     /// Whether a family of probes has worked for 10 s, and fails again within 5 s.
-    fn is_about_to_relapse(&self, name: &str) -> bool {
+    fn is_about_to_recur(&self, name: &str) -> bool {
         let own = self.script.failures.iter().filter(|failure| family(failure.thing.0) == name);
         let next = own.filter(|failure| failure.until_s + 10 > self.second).map(|f| f.from_s).min();
         next.is_some_and(|from_s| (self.second..=self.second + 5).contains(&from_s))

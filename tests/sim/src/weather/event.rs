@@ -42,7 +42,7 @@ pub enum Kind {
     /// A site fails just after another one, whose page is acknowledged at once
     Cascade,
     /// A site has failed or flapped, works for some minutes, and is then down for 6 min or more
-    Relapse,
+    Recurrence,
     /// A site crashes six times for 80 s, six minutes apart
     Crashes,
     /// A third of a site's requests fail during a deploy of 2 to 4 min

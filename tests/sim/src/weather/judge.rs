@@ -43,8 +43,8 @@ const STALE_US: i64 = 30 * MINUTE_US;
 const BURN_WINDOW_US: i64 = 6 * HOUR_US;
 /// With a long interval, a site is named this soon after its first bad run: `downFor` and a minute.
 const NAMED_WITHIN_US: i64 = 2 * MINUTE_US;
-/// The same for a relapse.
-const RELAPSE_NAMED_WITHIN_US: i64 = 5 * MINUTE_US;
+/// The same for a recurrence.
+const RECURRENCE_NAMED_WITHIN_US: i64 = 5 * MINUTE_US;
 /// With a long interval, an intermittent outage is seen after this many failures for each prober.
 const SEPARATE_FAILURES: usize = 4;
 /// A budget may page once in this time.
@@ -147,7 +147,8 @@ fn ringing_since_us(page: &Page, event: &Event) -> Option<i64> {
     let (named_us, _) = page.triggers.iter().find(|(_, sites)| sites.overlaps(event.sites))?;
     let since_us = event.from_us.max(*named_us);
     // A person who has seen the site work again no longer looks at its page.
-    let is_news = matches!(event.kind, Kind::Relapse | Kind::FailureMoves | Kind::FailureSpreads);
+    let is_news =
+        matches!(event.kind, Kind::Recurrence | Kind::FailureMoves | Kind::FailureSpreads);
     let stale_us = if is_news { 0 } else { STALE_US };
     let rings = page.opened_us >= event.from_us - stale_us
         && since_us <= event.until_us + NOTIFIED_WITHIN_US
@@ -177,7 +178,7 @@ impl<'a> Judge<'a> {
             _ if self.budget_ppm.is_some() && self.weather.fleet.has_zones() => 30,
             Kind::ZoneDies | Kind::FailsPartly => 15,
             Kind::JobDies | Kind::FlapsFast | Kind::FlapsSlowly | Kind::CrashLoop => 10,
-            Kind::Relapse => 5,
+            Kind::Recurrence => 5,
             _ => 3,
         };
         event.from_us + minutes * MINUTE_US
@@ -278,8 +279,11 @@ impl<'a> Judge<'a> {
         if !matches!(right, Right::OnePage | Right::OneMessage) {
             return;
         }
-        let within_us =
-            if event.kind == Kind::Relapse { RELAPSE_NAMED_WITHIN_US } else { NAMED_WITHIN_US };
+        let within_us = if event.kind == Kind::Recurrence {
+            RECURRENCE_NAMED_WITHIN_US
+        } else {
+            NAMED_WITHIN_US
+        };
         let others = self.weather.around(event.from_us);
         let is_cut_short = |at_us: i64| {
             let mut deaths = others.iter().filter(|e| e.kind == Kind::ZoneDies);

@@ -28,7 +28,7 @@ impl Right {
             }
             Kind::Down | Kind::TimingOut | Kind::JobDies | Kind::SecondOutage => Right::OnePage,
             Kind::FlapsFast | Kind::FlapsSlowly | Kind::FailsPartly => Right::OnePage,
-            Kind::Proxy | Kind::Database | Kind::Cascade | Kind::Relapse => Right::OnePage,
+            Kind::Proxy | Kind::Database | Kind::Cascade | Kind::Recurrence => Right::OnePage,
             Kind::Crashes | Kind::RollingDeploy => Right::Either,
             Kind::Certificate | Kind::MixedCertificates => Right::OneNotice,
             Kind::LinkGone | Kind::UplinkGone => Right::AtMostOnePage,

@@ -105,7 +105,7 @@ impl Weather {
             }
             match kind {
                 Kind::Cascade => cascade(&mut rng, start_us),
-                Kind::Relapse => relapse(&mut rng, start_us),
+                Kind::Recurrence => recurrence(&mut rng, start_us),
                 _ => events(&mut rng, kind, start_us),
             }
         };
@@ -161,7 +161,7 @@ impl Weather {
                     return Answer::ServerError;
                 }
                 Kind::TimingOut => return Answer::Timeout,
-                Kind::Relapse => return Answer::Refused,
+                Kind::Recurrence => return Answer::Refused,
                 Kind::Crashes if age_us % CRASH_EVERY_US < CRASH_US => return Answer::Refused,
                 Kind::RollingDeploy if mix(dice).is_multiple_of(3) => return Answer::ServerError,
                 Kind::CrashLoop if age_us / SECOND_US % 97 < 50 => return Answer::ServerError,
@@ -306,12 +306,12 @@ fn cascade(rng: &mut Rng, start_us: i64) -> Vec<Event> {
     vec![first, Event { kind: Kind::Cascade, sites, from_us, ..first }]
 }
 
-fn relapse(rng: &mut Rng, start_us: i64) -> Vec<Event> {
+fn recurrence(rng: &mut Rng, start_us: i64) -> Vec<Event> {
     let (kind, length_s, pause_s) =
         *rng.pick(&[(Kind::Down, 180, 150), (Kind::FlapsSlowly, 7 * 90, 480)]);
     let mut first = events(rng, kind, start_us)[0];
     first.until_us = first.from_us + length_s * SECOND_US;
     let from_us = first.until_us + pause_s * SECOND_US;
     let until_us = from_us + seconds(rng, 360, 900);
-    vec![first, Event { kind: Kind::Relapse, from_us, until_us, ..first }]
+    vec![first, Event { kind: Kind::Recurrence, from_us, until_us, ..first }]
 }

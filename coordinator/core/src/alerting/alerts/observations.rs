@@ -27,7 +27,7 @@ pub(crate) fn count_runs(state: &mut State, id: &str, span: &SlotSpan<'_>, class
     }
     let Some(episode) = episodes_mut(state).get_mut(id) else { return };
     if let Some(newest) = &mut episode.outage {
-        bad_runs::count_with_relapses(&mut episode.earlier_outages, newest, span, class);
+        bad_runs::count_with_recurrences(&mut episode.earlier_outages, newest, span, class);
     }
 }
 

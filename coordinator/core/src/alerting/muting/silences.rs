@@ -133,8 +133,8 @@ pub(crate) fn matching<'a>(
         Some(incident) => {
             let has_spread = failure::has_spread(episode) && episode.onset() > silence.from_us;
             let is_own = incidents::current_number(episode) == incident.number;
-            let is_relapse = incident.alerts.contains(&alert_of(episode)) && !has_spread;
-            is_relapse && (is_own || incident.number == CLOSED)
+            let is_recurrence = incident.alerts.contains(&alert_of(episode)) && !has_spread;
+            is_recurrence && (is_own || incident.number == CLOSED)
                 || is_own
                     && episode.onset() <= silence.from_us
                     && (incident.is_urgent || !episode.is_urgent())

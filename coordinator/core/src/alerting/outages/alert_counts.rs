@@ -23,7 +23,7 @@ use crate::state::State;
 use crate::table::pair_prefix;
 
 /// After this many recurrences, a few good runs are no sign of a recovery.
-const RELAPSES_DOUBTED: usize = 2;
+const RECURRENCES_DOUBTED: usize = 2;
 
 /// What an episode has counted. `None` if its alert is not about bad or slow runs.
 pub(super) fn story(state: &State, episode: &EpisodeRecord) -> Option<Story> {
@@ -43,7 +43,7 @@ pub(super) fn story(state: &State, episode: &EpisodeRecord) -> Option<Story> {
     add(&mut story, episode, &runs, newest);
     story.status = status;
     story.awaits_confirmation =
-        bad_runs::seems_over(&runs) && episode.earlier_outages.len() < RELAPSES_DOUBTED;
+        bad_runs::seems_over(&runs) && episode.earlier_outages.len() < RECURRENCES_DOUBTED;
     let observed = episode.evidence.as_ref().and_then(|evidence| evidence.observed.as_ref());
     let mut named = observed.map(|observed| observed.failing_zones.clone()).unwrap_or_default();
     named.retain(|name| {

@@ -23,11 +23,11 @@ use crate::slo::{self, bad_runs, burn};
 use crate::state::State;
 use crate::table::path_key;
 
-/// The recovery period of an outage without relapses, and its limit.
+/// The recovery period of an outage without recurrences, and its limit.
 const RECOVERY_PERIOD_INTERVALS: i64 = 30;
 pub(super) const RECOVERY_PERIOD_MAX_US: i64 = 3 * MINUTE_US;
-/// Each relapse adds that time again, up to ten times as much in all.
-const RELAPSES_MAX: u32 = 9;
+/// Each recurrence adds that time again, up to ten times as much in all.
+const RECURRENCES_MAX: u32 = 9;
 /// A subject has recovered after good results for this many intervals. If only a part of them was
 /// bad, it also needs this many times its usual number of good results for each bad one.
 const RECOVERY_INTERVALS: i64 = 2;
@@ -125,11 +125,11 @@ fn recovery_us(outage: &OutageRecord, interval_us: i64) -> i64 {
     }
     // A node with the old certificate may answer only one run in several.
     let times = match subjects::of(outage).kind() {
-        SubjectKind::Certificate => RELAPSES_MAX / 2,
+        SubjectKind::Certificate => RECURRENCES_MAX / 2,
         SubjectKind::Check | SubjectKind::Objective | SubjectKind::Other => outage.relapses,
     };
     let once_us = interval_us.saturating_mul(RECOVERY_PERIOD_INTERVALS).min(RECOVERY_PERIOD_MAX_US);
-    once_us * i64::from(1 + times.min(RELAPSES_MAX))
+    once_us * i64::from(1 + times.min(RECURRENCES_MAX))
 }
 
 /// Whether the newest results are bad. If good and bad ones alternate, as when one of three probers

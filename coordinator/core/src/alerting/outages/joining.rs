@@ -14,8 +14,8 @@ use crate::table::Key;
 
 /// An outage keeps this many of its episodes. A service can flap for days.
 const EPISODES_MAX: usize = 32;
-/// An outage whose runs fail only in part begins as if it had relapsed this often.
-const PARTIAL_RELAPSES: u32 = 2;
+/// An outage whose runs fail only in part begins as if it had recurred this often.
+const PARTIAL_RECURRENCES: u32 = 2;
 
 /// Lets a new episode join its outages. Returns the episodes that had to leave them.
 pub(super) fn join(state: &mut State, id: &str) -> Vec<String> {
@@ -123,7 +123,7 @@ fn add(
         outage.runs = Some(runs);
         outage.calm = Some(results::recovery_after(&runs));
         outage.is_partial = is_partial;
-        outage.relapses = if is_partial { PARTIAL_RELAPSES } else { 0 };
+        outage.relapses = if is_partial { PARTIAL_RECURRENCES } else { 0 };
     }
     outage.is_partial &= is_partial && worsening::full_failure(state, &outage).is_none();
     outage.episodes.push(episode.id.clone());

@@ -11,7 +11,7 @@ pub(crate) mod ending;
 mod joining;
 pub mod open;
 pub mod outage;
-mod relapses;
+mod recurrences;
 pub(crate) mod results;
 mod story;
 pub(crate) mod subjects;
@@ -41,7 +41,7 @@ pub(crate) fn take_due(state: &mut State) -> BTreeSet<Key> {
         state.meta_mut().calm_due_at_us = 0;
         keys.extend(state.outages.keys());
     }
-    // An acknowledgement cannot wait for the next result to end: that one may be a relapse.
+    // An acknowledgement cannot wait for the next result to end: that one may be a recurrence.
     let touched = state.current.episodes.iter().filter_map(|id| state.episodes.get(id));
     for episode in touched.filter(|episode| episode.acknowledgement.is_some()) {
         keys.extend(subjects::outages_of(state, episode).map(Record::key));
@@ -96,7 +96,7 @@ fn advance(state: &mut State, key: &Key) -> Vec<String> {
     let Some(outage) = state.outages.get(key) else { return left };
     let ending::Judgement { state: new, ends_at_us } = ending::judge(state, outage);
     let due_us = ends_at_us
-        .or_else(|| relapses::job_due_us(state, outage).filter(|at_us| *at_us > state.now()));
+        .or_else(|| recurrences::job_due_us(state, outage).filter(|at_us| *at_us > state.now()));
     if let Some(at_us) = due_us.map(|at_us| at_us.max(state.now() + PAUSE_US))
         && next_deadline(state).is_none_or(|next_us| at_us < next_us)
     {

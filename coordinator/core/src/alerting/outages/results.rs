@@ -235,7 +235,7 @@ fn has_recovered_alone(state: &State, check: &CheckRecord, prober: &str) -> bool
     }) && !record::speaks_for_failing(state, check, prober)
 }
 
-/// Drops the good runs between a long failure and its relapse, as [`count_bad`] does for an open
+/// Drops the good runs between a long failure and its recurrence, as [`count_bad`] does for an open
 /// outage. They would make two full failures look like a partial one. The newest span comes first.
 fn without_pauses<'a>(spans: &[SlotSpan<'a>], limit_us: u64) -> Vec<SlotSpan<'a>> {
     let is_bad = |span: &SlotSpan<'_>| class_of(span, limit_us) == Class::Bad;

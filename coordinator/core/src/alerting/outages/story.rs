@@ -62,7 +62,7 @@ pub struct Outage {
     /// Whether it counts as failing only because the good runs are still too few.
     pub awaits_confirmation: bool,
     /// How often the runs failed again after a recovery.
-    pub relapses: u32,
+    pub recurrences: u32,
     /// The good time before these recurrences.
     pub pauses_us: i64,
 }
@@ -83,7 +83,7 @@ impl Outage {
     pub fn length_text(&self) -> String {
         let least = if self.has_unseen_end() { "at least " } else { "" };
         let length = duration((self.end_us - self.start_us).max(1_000_000) as u64);
-        let pauses = if self.relapses == 0 { "" } else { ", on and off" };
+        let pauses = if self.recurrences == 0 { "" } else { ", on and off" };
         format!("{least}{length}{pauses}")
     }
 }
@@ -212,7 +212,7 @@ impl Story {
             is_end_seen: last.is_end_seen,
             is_scattered: last.is_scattered,
             awaits_confirmation: self.awaits_confirmation,
-            relapses: periods.len() as u32 - 1,
+            recurrences: periods.len() as u32 - 1,
             pauses_us: periods.windows(2).map(|two| two[1].start_us - two[0].end_us()).sum(),
         })
     }

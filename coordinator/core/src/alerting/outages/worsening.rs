@@ -1,12 +1,12 @@
 //! Follows which episodes stand for the present failure of an outage.
 //!
-//! An acknowledged outage can recover and return, a relapse can last, and a partial outage can
+//! An acknowledged outage can recover and return, a recurrence can last, and a partial outage can
 //! become full. Its episodes so far are then outdated, and `conditions/renewals.rs` replaces them.
 
 use probity_proto::v1::*;
 use probity_proto::zone::ZONES_MAX;
 
-use super::{ending, relapses, results, subjects};
+use super::{ending, recurrences, results, subjects};
 use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::alerts::{definitions, regional};
 use crate::checks::results::check_round_us;
@@ -57,7 +57,7 @@ fn end_acknowledgement(state: &mut State, key: &str) {
 /// Begins a new failure in an outage that has returned or grown.
 pub(crate) fn follow_results(state: &mut State, key: &Key) {
     end_acknowledgement(state, key);
-    relapses::note_recovery(state, key);
+    recurrences::note_recovery(state, key);
     let Some(outage) = state.outages.get(key) else { return };
     if let Some((zone, runs)) = spread(state, outage) {
         widen(state, key, runs);
@@ -70,8 +70,8 @@ pub(crate) fn follow_results(state: &mut State, key: &Key) {
     } else if let Some(runs) = full_failure(state, outage).or_else(|| further_zones(state, outage))
     {
         begin_again(state, key, Some(runs));
-    } else if let Some(runs) = relapses::lasting(state, outage)
-        && !relapses::tell_the_rest(state, key)
+    } else if let Some(runs) = recurrences::lasting(state, outage)
+        && !recurrences::tell_the_rest(state, key)
     {
         begin_again(state, key, Some(runs));
     }
@@ -240,9 +240,9 @@ pub(crate) fn follow_points(state: &mut State, episode: &EpisodeRecord) {
         if runs.good_after == 0 { 0 } else { runs.newest_good_us - runs.first_good_us };
     let key = outage.key();
     if let Some(outage) = state.outages.get_mut(&key) {
-        let is_relapse =
+        let is_recurrence =
             outage.calm.is_some_and(|recovery| recovery.watched_us > 0) && watched_us == 0;
-        outage.relapses += u32::from(is_relapse);
+        outage.relapses += u32::from(is_recurrence);
         outage.runs = Some(runs);
         outage.calm = Some(Calm { watched_us, ..results::recovery_after(&runs) });
     }

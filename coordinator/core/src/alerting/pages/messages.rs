@@ -2,7 +2,7 @@
 //!
 //! An alert is news unless the receiver's open pages have all its outages, at least as urgently.
 //! Only a new key wakes a person. So a key takes only what began in its first minute, and the
-//! relapses of that, until a person acts on it.
+//! recurrences of that, until a person acts on it.
 //!
 //! | Time | Alert | The pager gets |
 //! |---|---|---|
@@ -119,11 +119,11 @@ impl<'a> Notified<'a> {
     fn covering(&self, new: Line<'a>) -> Option<Line<'a>> {
         let names_target = new.episode.labels.contains_key("target");
         self.about(new, |old| {
-            // A covered burn alert can have the key of another target, which would hide a relapse.
+            // A covered burn alert can have the key of another target, which would hide a recurrence.
             if names_target && old.row.covered && subjects::burn(old.episode).is_some() {
                 return false;
             }
-            // A pager gets each relapse, because a person may have closed the key there unnoticed.
+            // A pager gets each recurrence, because a person may have closed the key there unnoticed.
             old.row.delivered_revision != 0
                 && (old.episode.is_ongoing() || !self.is_pager)
                 && !subjects::has_grown(self.state, new.episode, old.episode)
@@ -148,13 +148,13 @@ impl<'a> Notified<'a> {
         let was_muted = new.episode.routed_at_us > new.episode.fired_at_us;
         let began_us = if was_muted { new.episode.routed_at_us } else { new.episode.onset() };
         let began_us = began_us.max(self.unnotified_since_us(new).unwrap_or(0));
-        let relapsed = self.about(new, |_| !failure::has_spread(new.episode));
+        let recurred = self.about(new, |_| !failure::has_spread(new.episode));
         self.pages.values().rfind(|page| {
             let row = page.first.row;
             let is_related =
                 row.group_labels == *labels || page.incidents.contains(&new.incident());
             let is_same_news = began_us <= page.opened_at_us + TOGETHER_US
-                || relapsed.is_some_and(|old| old.row.group == row.group);
+                || recurred.is_some_and(|old| old.row.group == row.group);
             is_related
                 && (is_same_news && !page.is_silenced && self.fits(page.first, new)
                     || bugs::is_active(Bug::OldKeyTakesAll))

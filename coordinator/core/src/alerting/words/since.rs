@@ -25,7 +25,7 @@ pub(super) fn since(
     if let Some(end_us) = end_us.filter(|_| episode.ending() == Ending::Recovered) {
         return format!("{first}, until {}", moment(end_us));
     }
-    if let Some(outage) = outage.filter(|outage| outage.relapses > 0) {
+    if let Some(outage) = outage.filter(|outage| outage.recurrences > 0) {
         return format!("{first}; again from {}", moment(outage.latest_start_us));
     }
     match worse_from_us.map(moment).filter(|worse| *worse != first) {

@@ -100,11 +100,11 @@ fn fired_at<'a>(
     alert: &'a str,
     at_us: i64,
 ) -> impl Iterator<Item = &'a EpisodeRecord> {
-    let is_relapse = move |event: &EpisodeEvent| {
+    let is_recurrence = move |event: &EpisodeEvent| {
         event.at_us == at_us && event.kind() == EpisodeEventKind::FiredAgain
     };
     state.episodes.prefix(&probity_proto::key::prefix(&[namespace])).filter(move |episode| {
-        (episode.fired_at_us == at_us || episode.timeline.iter().any(is_relapse))
+        (episode.fired_at_us == at_us || episode.timeline.iter().any(is_recurrence))
             && episode.source().alert_name(&episode.rule) == alert
     })
 }

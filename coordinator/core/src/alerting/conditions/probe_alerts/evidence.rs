@@ -62,8 +62,8 @@ pub(super) fn down(
         Verdict::Down => {
             let mut since_us = since.unwrap_or_else(|| failing_since_us(state, check));
             if checks::push_spec(record).is_none() {
-                let relapsed_us = pending::relapsed_at_us(state, check).unwrap_or(0);
-                since_us = since_us.max(relapsed_us.min(failing_since_us(state, check)));
+                let recurred_us = pending::recurred_at_us(state, check).unwrap_or(0);
+                since_us = since_us.max(recurred_us.min(failing_since_us(state, check)));
             }
             let due_us = since_us.saturating_add(i64::try_from(for_us).unwrap_or(NEVER));
             let waits = due_us <= state.now()

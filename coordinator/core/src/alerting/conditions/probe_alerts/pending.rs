@@ -95,7 +95,7 @@ pub(super) fn is_up_by_old_votes(state: &State, check: &str, since_us: i64) -> b
 ///
 /// Probers that report late do so one after the other. Their votes are then never "up" at the same
 /// moment, and the verdict misses the recovery.
-pub(super) fn relapsed_at_us(state: &State, check: &str) -> Option<i64> {
+pub(super) fn recurred_at_us(state: &State, check: &str) -> Option<i64> {
     let rule = verdict::rule(state, check);
     let evaluation = Evaluation::of(state, check);
     let of_prober = |a: &&AssignmentRecord| {

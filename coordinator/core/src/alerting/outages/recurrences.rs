@@ -1,5 +1,5 @@
-//! Finds a relapse that lasts. A person who saw the service work again has gone back to sleep, so
-//! it must ring again. Short relapses stay on the first page.
+//! Finds a recurrence that lasts. A person who saw the service work again has gone back to sleep, so
+//! it must ring again. Short recurrences stay on the first page.
 //!
 //! With `downFor: 1m` and a run every 30 s:
 //!
@@ -25,7 +25,7 @@ use crate::slo::bad_runs;
 use crate::state::State;
 use crate::table::Record;
 
-/// A relapse lasts after three times `downFor`. It also needs six rounds of runs, or three minutes.
+/// A recurrence lasts after three times `downFor`. It also needs six rounds of runs, or three minutes.
 const DOWN_FOR_TIMES: u64 = 3;
 const ROUNDS_MIN: u64 = 6;
 const USUAL_US: u64 = 3 * MINUTE_US as u64;
@@ -33,7 +33,7 @@ const USUAL_US: u64 = 3 * MINUTE_US as u64;
 /// Notes that the subject of an outage works again. Its episodes may all be outdated: a burn alert
 /// is renewed only after enough bad runs, and can then get an old key.
 pub(super) fn note_recovery(state: &mut State, key: &str) {
-    if bugs::is_active(Bug::RelapseStaysQuiet) {
+    if bugs::is_active(Bug::RecurrenceStaysQuiet) {
         return;
     }
     let newest = state.meta().next_episode;
@@ -71,7 +71,7 @@ fn is_of_runs(outage: &OutageRecord) -> bool {
     subjects::of(outage).kind() == SubjectKind::Check
 }
 
-/// The results of a relapse that has lasted, and that has woken nobody.
+/// The results of a recurrence that has lasted, and that has woken nobody.
 pub(super) fn lasting(state: &State, outage: &OutageRecord) -> Option<BadRuns> {
     let episode = on_old_page(state, outage)?;
     let subject = subjects::of(outage);
@@ -104,7 +104,7 @@ pub(super) fn lasting(state: &State, outage: &OutageRecord) -> Option<BadRuns> {
     Some(BadRuns { first_us, ..results::recent(state, subject, first_us)? })
 }
 
-/// The newest period of an episode's failure, if it is a relapse of this length that goes on.
+/// The newest period of an episode's failure, if it is a recurrence of this length that goes on.
 fn newest_period(
     state: &State,
     outage: &OutageRecord,
@@ -120,7 +120,7 @@ fn newest_period(
     })
 }
 
-/// Keeps the alert of a lasting relapse if it has rung at some receivers, and has it sent to the
+/// Keeps the alert of a lasting recurrence if it has rung at some receivers, and has it sent to the
 /// others. Returns false if it has rung nowhere.
 pub(super) fn tell_the_rest(state: &mut State, key: &str) -> bool {
     let Some(outage) = state.outages.get(key) else { return false };
@@ -133,7 +133,7 @@ pub(super) fn tell_the_rest(state: &mut State, key: &str) -> bool {
     let new = subjects::present_episodes(state, outage).filter(|e| e.number > last_old);
     let quiet = new.flat_map(rows).filter(|row| row.group <= last_old);
     let quiet: Vec<_> = quiet.map(Record::key).collect();
-    state.current.relapsed_rows.extend(quiet);
+    state.current.recurred_rows.extend(quiet);
     if let Some(outage) = state.outages.get_mut(key) {
         outage.first_episode = last_old + 1;
         outage.recovered_after_episode = 0;
@@ -141,7 +141,7 @@ pub(super) fn tell_the_rest(state: &mut State, key: &str) -> bool {
     true
 }
 
-/// When the relapse of a job will have lasted. Its next report may be a week away.
+/// When the recurrence of a job will have lasted. Its next report may be a week away.
 pub(super) fn job_due_us(state: &State, outage: &OutageRecord) -> Option<i64> {
     if outage.recovered_after_episode == 0 {
         return None;

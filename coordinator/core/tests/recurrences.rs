@@ -1,4 +1,4 @@
-//! No failure hides behind an old page: neither a relapse, nor a site that its person never saw.
+//! No failure hides behind an old page: neither a recurrence, nor a site that its person never saw.
 
 use probity_proto::v1::*;
 
@@ -13,7 +13,7 @@ fn keys_at_pager(on_call: &OnCall) -> Vec<u64> {
 }
 
 #[test]
-fn relapse_rings_again_only_if_it_lasts() {
+fn recurrence_rings_again_only_if_it_lasts() {
     for (seconds, pages) in [(25, 1), (35, 2), (200, 2)] {
         let mut on_call = OnCall::new(to(&["pager", "chat"]), vec![watched("web", "a", 10, &[])]);
         on_call.break_(&["web"]);
