@@ -82,7 +82,7 @@ pub use incremental::{StateReader, TimeSlice, fold, fold_kind, walk};
 pub use item::{Item, Listed};
 pub use large_answers::count_until_sent;
 pub use latest_runs::{CheckRuns, LatestRun};
-pub use overview::{Troubled, Wall};
+pub use overview::{Affected, Wall};
 pub use page::PageSize;
 pub use probe_edits::probe_edits;
 pub use probe_list::RowQuery;

@@ -18,7 +18,7 @@ use crate::scope::Scope;
 use crate::zones::names;
 
 /// Maximum number of troubled probes that are listed by name.
-const TROUBLED_MAX: usize = 20;
+const AFFECTED_MAX: usize = 20;
 /// Maximum number of healthy probes that a group lists by name.
 const NAMES_MAX: usize = 24;
 /// The zones of a probe come from the votes of at most this many of its checks.
@@ -36,10 +36,10 @@ pub struct Wall {
     pub down: usize,
     /// How many of them have each status.
     pub states: BTreeMap<HealthState, usize>,
-    /// The first `TROUBLED_MAX` probes that are not up, in the order of the table.
-    pub troubled: Vec<Troubled>,
+    /// The first `AFFECTED_MAX` probes that are not up, in the order of the table.
+    pub affected: Vec<Affected>,
     /// The number of troubled probes that are not listed.
-    pub troubled_more: usize,
+    pub affected_more: usize,
     /// The groups of probes, by name.
     pub groups: BTreeMap<String, Group>,
     /// The status of each probe, by namespace and name.
@@ -48,7 +48,7 @@ pub struct Wall {
 
 /// A probe that is not up. The order of the fields defines the sort order.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Troubled {
+pub struct Affected {
     state: HealthState,
     since_us: Reverse<i64>,
     /// The namespace of the probe.
@@ -85,9 +85,9 @@ pub(crate) async fn wall(
     let reading = Reading { scope: scope.clone(), words, by: search.by, assessor, wall };
     let Reading { mut wall, .. } =
         fold_kind(node, ResourceKind::Probe, reading, Reading::see).await?;
-    wall.troubled.sort();
-    wall.troubled_more = wall.troubled.len().saturating_sub(TROUBLED_MAX);
-    wall.troubled.truncate(TROUBLED_MAX);
+    wall.affected.sort();
+    wall.affected_more = wall.affected.len().saturating_sub(AFFECTED_MAX);
+    wall.affected.truncate(AFFECTED_MAX);
     Ok(wall)
 }
 
@@ -137,7 +137,7 @@ impl Reading {
         }
         if !is_fine {
             self.wall.down += usize::from(down_since.is_some());
-            self.wall.troubled.push(Troubled {
+            self.wall.affected.push(Affected {
                 state: ranked.state.clone(),
                 since_us: Reverse(down_since.unwrap_or_default()),
                 namespace: probe.namespace.clone(),

@@ -17,17 +17,17 @@ pub(crate) async fn answer(
 ) -> Result<Answer<Overview>, ProposeError> {
     let as_of = node.read_state("api::overview", as_of).await?;
     let wall = wall(node, scope, &Search { words, ..Search::default() }).await?;
-    let troubled = wall.troubled.into_iter();
-    let troubled =
-        troubled.map(|p| TroubledProbe { namespace: p.namespace, name: p.name, checks: p.checks });
+    let affected = wall.affected.into_iter();
+    let affected =
+        affected.map(|p| TroubledProbe { namespace: p.namespace, name: p.name, checks: p.checks });
     let groups = wall.groups.into_iter();
     let groups = groups.map(|(name, g)| ProbeGroup { name, count: g.count, first: g.first });
     let body = Overview {
         total: wall.total,
         down: wall.down,
         states: Some(wall.states.iter().map(|(state, n)| (state.to_string(), *n)).collect()),
-        troubled: troubled.collect(),
-        troubled_more: wall.troubled_more,
+        troubled: affected.collect(),
+        troubled_more: wall.affected_more,
         groups: groups.collect(),
     };
     Ok(Answer { as_of, body })

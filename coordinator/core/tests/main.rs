@@ -45,7 +45,7 @@ mod older_stores;
 mod on_call;
 mod one_page;
 mod outages;
-mod own_trouble;
+mod own_failures;
 mod probe_alerts;
 mod push;
 mod reach;

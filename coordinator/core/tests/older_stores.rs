@@ -107,7 +107,7 @@ fn end_of_an_older_log_keeps_a_silence_for_an_alert_that_does_not_exist_yet() {
 }
 
 #[test]
-fn end_of_an_older_log_opens_a_key_for_each_failure_of_one_trouble() {
+fn end_of_an_older_log_opens_a_key_for_each_recurrence_of_one_failure() {
     for (version, keys) in [(3, 2), (4, 1)] {
         let probes = vec![watched("web", "a", 3, &[]), watched("cart", "a", 3, &[])];
         let mut on_call = OnCall::in_world(World::at_version(version), to(&["pager"]), probes);

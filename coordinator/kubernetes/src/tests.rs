@@ -85,7 +85,7 @@ fn condition_is_true_only_with_evidence() {
 }
 
 #[test]
-fn only_a_change_causes_a_write_and_only_trouble_an_event() {
+fn only_a_change_causes_a_write_and_only_failure_an_event() {
     let mut wanted = probe(json!({}));
     for (verdict, reach, expected) in [
         (Verdict::Up, Reach::NoAlert, Some("")),

@@ -3,12 +3,12 @@
 
 use probity_api::{HealthState, Metadata, Object};
 
+use crate::failing::what;
 use crate::findings::{Findings, Firing, Overview};
 use crate::outages::state_age;
 use crate::overview::{head, remarks};
 use crate::shell::{Site, Tone};
 use crate::times::{Now, ago};
-use crate::troubled::what;
 use crate::urgent::problem;
 use crate::words::{count, names_of, thousands};
 

@@ -30,9 +30,9 @@ pub struct Overview {
     /// How many probes match the search.
     pub total: usize,
     /// The probes that are not up, up to a limit, in the order of the table.
-    pub troubled: Vec<Object<Probe>>,
+    pub affected: Vec<Object<Probe>>,
     /// The number of probes in trouble that did not fit into `troubled`.
-    pub troubled_more: usize,
+    pub affected_more: usize,
     /// The table of probes. `probity top` has only its counts.
     pub table: ProbeTable,
     /// The probes, divided into groups and keyed by group name. The viewer chooses how to group
@@ -60,7 +60,7 @@ impl Overview {
 
     /// The first probes with this status.
     pub(crate) fn with_state(&self, state: &HealthState) -> Vec<&Object<Probe>> {
-        self.troubled.iter().filter(|probe| probe.status.health().state == *state).collect()
+        self.affected.iter().filter(|probe| probe.status.health().state == *state).collect()
     }
 }
 
@@ -116,7 +116,7 @@ impl<'a> Firing<'a> {
         let is_own = |metadata: &Metadata| {
             metadata.namespace == *namespace && Some(metadata.name.as_str()) == probe_name
         };
-        let probe = view.troubled.iter().find(|probe| is_own(&probe.metadata));
+        let probe = view.affected.iter().find(|probe| is_own(&probe.metadata));
         let row = view.table.rows.iter().find(|row| is_own(&row.metadata));
         let metadata = probe.map(|probe| &probe.metadata).or(row.map(|row| &row.metadata));
         let display_name = metadata.map(Metadata::shown_name);
@@ -340,12 +340,12 @@ impl<'a> Findings<'a> {
             all.partition(|firing| firing.matches(&view.search.words));
         let (urgent, tickets): (Vec<_>, Vec<_>) =
             by_incident(found).into_iter().partition(Firing::is_urgent);
-        let is_troubled = |f: &&Firing<'_>| f.condition() != Condition::Recovered;
-        let paged = || urgent.iter().flat_map(Firing::all).filter(is_troubled);
+        let is_affected = |f: &&Firing<'_>| f.condition() != Condition::Recovered;
+        let paged = || urgent.iter().flat_map(Firing::all).filter(is_affected);
         let is_paged =
             |probe| paged().any(|firing| firing.probe.is_some_and(|p| std::ptr::eq(p, probe)));
         let (problems, mut harmless): (Vec<_>, Vec<_>) = view
-            .troubled
+            .affected
             .iter()
             .partition(|probe| probe.status.health().state <= HealthState::NoData);
         let unread = view.failing() + view.table.count(&HealthState::NoData);
@@ -362,7 +362,7 @@ impl<'a> Findings<'a> {
         let paging: BTreeSet<_> =
             paging.map(|firing| (&firing.alert.metadata.namespace, firing.probe_name)).collect();
         let probes_more = unread.saturating_sub(paging.len());
-        let elsewhere = others.iter().filter(is_troubled).filter(|f| f.is_urgent()).count();
+        let elsewhere = others.iter().filter(is_affected).filter(|f| f.is_urgent()).count();
         let closing = find_closing(view);
         Findings { urgent, tickets, elsewhere, probes, probes_more, harmless, closing }
     }

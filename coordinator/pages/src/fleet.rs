@@ -65,7 +65,7 @@ pub fn fleet(site: &Site, fleet: &Fleet) -> String {
         contains_words(&texts.into_iter().chain(faults(status)).collect::<Vec<_>>(), &fleet.words)
     };
     let found: Vec<_> = fleet.probers.items.iter().filter(matches).collect();
-    let troubled: Vec<_> = found.iter().copied().filter(|p| !is_healthy(&p.status)).collect();
+    let unhealthy: Vec<_> = found.iter().copied().filter(|p| !is_healthy(&p.status)).collect();
     let mut zones: BTreeMap<&str, Vec<&Object<Prober>>> = BTreeMap::new();
     for prober in &found {
         zones.entry(zone(&prober.status)).or_default().push(prober);
@@ -75,7 +75,7 @@ pub fn fleet(site: &Site, fleet: &Fleet) -> String {
     members.sort_by(|a, b| a.metadata.name.cmp(&b.metadata.name));
     let main = html! {
         (filter("probers", &fleet.words, found.len()))
-        (PROBERS.section("Unhealthy probers", &troubled, row))
+        (PROBERS.section("Unhealthy probers", &unhealthy, row))
         @if !zones.is_empty() {
             section {
                 h2 { "Probers by zone" }
@@ -109,12 +109,12 @@ pub fn fleet(site: &Site, fleet: &Fleet) -> String {
 
 fn head(site: &Site, fleet: &Fleet) -> Head {
     let probers = &fleet.probers.items;
-    let troubled: Vec<_> = probers.iter().filter(|prober| !is_healthy(&prober.status)).collect();
-    let who = names(troubled.iter().map(|prober| prober.metadata.name.as_str()));
+    let unhealthy: Vec<_> = probers.iter().filter(|prober| !is_healthy(&prober.status)).collect();
+    let who = names(unhealthy.iter().map(|prober| prober.metadata.name.as_str()));
     let mut members = fleet.members.items.iter();
     let member = members.find_map(|m| Some((text(&m.metadata.name), text(problem(&m.status)?))));
     let all = count(probers.len() as u64, "prober");
-    let (tone, sentence) = match (member, &troubled[..]) {
+    let (tone, sentence) = match (member, &unhealthy[..]) {
         (Some((name, problem)), _) => (Tone::Finding, format!("Coordinator {name}: {problem}.")),
         _ if probers.is_empty() => (Tone::Finding, "No prober has joined yet.".to_owned()),
         (None, []) if probers.len() == 1 => (Tone::Fine, "The only prober is healthy.".to_owned()),

@@ -24,6 +24,7 @@ use crate::attention::{Handling, acknowledge_button, is_job};
 use crate::blocks::{figure, fold};
 use crate::charts::{Axis, lane, readout, start_of_data, strip};
 use crate::controls::{note_form, silence_form};
+use crate::failing::failing_check;
 use crate::marks::{Mark, mark, runs_by_prober};
 use crate::outages::length;
 use crate::probe::job::reports;
@@ -31,7 +32,6 @@ use crate::runs::{ladder, newest_bad, newest_bad_runs};
 use crate::shell::{Site, document, probe_path, slo_path};
 use crate::slo::outlook;
 use crate::times::{Now, moment};
-use crate::troubled::failing_check;
 use crate::why::Steps;
 use crate::words::{between, count, duration, names, percent, text, thousands, zone_name};
 

@@ -357,7 +357,7 @@ pub(crate) fn remarks<'a>(site: &'a Site, view: &Overview) -> Vec<&'a str> {
         name.as_ref().and_then(|name| name.split_once('/')) == Some((&of.namespace, &of.name))
     };
     let is_shown = |problem: &Problem| {
-        view.troubled.iter().any(|probe| names(&problem.probe, &probe.metadata))
+        view.affected.iter().any(|probe| names(&problem.probe, &probe.metadata))
             || view.alerts.items.iter().any(|alert| {
                 names(&problem.alert, &alert.metadata)
                     && (is_open(&alert.status) || alert.status.state != AlertState::Firing)

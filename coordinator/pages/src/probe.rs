@@ -145,7 +145,7 @@ pub fn probe(site: &Site, view: &ProbePage) -> String {
     }
     // No probers vote on a job.
     steps.evaluation.retain(|(topic, _)| *topic != Topic::Threshold || !is_job(probe));
-    let is_troubled = probe.health().state <= HealthState::NoData || view.alert().is_some();
+    let is_affected = probe.health().state <= HealthState::NoData || view.alert().is_some();
     let gaps = if view.chosen.missing_files > 0 { &view.chosen } else { &view.hours };
     // Live updates match elements by position, so each optional part has a place of its own.
     let main = html! {
@@ -155,7 +155,7 @@ pub fn probe(site: &Site, view: &ProbePage) -> String {
         section #chart .first data-keep[keeps_chart] { @if !keeps_chart { (chart(site, view)) } }
         (of_history(view, "history", || past::gaps(gaps)))
         div {
-            @if is_troubled {
+            @if is_affected {
                 section #failure { (steps.latest_failure(site, &why, &view.around.trace_url)) }
             }
         }
@@ -167,7 +167,7 @@ pub fn probe(site: &Site, view: &ProbePage) -> String {
         div { (failures(&view.around, now)) }
         section {
             div {
-                @if !is_troubled && why.check.as_ref().is_some_and(|one| one.failure.is_some()) {
+                @if !is_affected && why.check.as_ref().is_some_and(|one| one.failure.is_some()) {
                     @let failure = steps.failure_details(site, &why, &view.around.trace_url);
                     (fold("Latest failure", &failure))
                 }

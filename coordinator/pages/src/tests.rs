@@ -257,7 +257,7 @@ fn pages_for(site: Site, change: impl Fn(&mut Value)) -> Vec<(&'static str, Stri
     };
     let list = |sample: &Value| json!({"items": [sample]});
     let site = Site { status: of(changed(samples::status())), ..site };
-    let troubled = changed(probe("checkout", "down"));
+    let affected = changed(probe("checkout", "down"));
     let (firing, budget) = (changed(alert("shop/page", "page")), changed(slo("shop", "checkout")));
     let (mut whole, day) = (changed(samples::whole()), changed(samples::game_day()));
     let (change, window) = (changed(samples::annotation()), changed(samples::maintenance()));
@@ -268,8 +268,8 @@ fn pages_for(site: Site, change: impl Fn(&mut Value)) -> Vec<(&'static str, Stri
     let first = Overview {
         search: Search { words: text.to_owned(), by: Grouping::Team },
         total: 2,
-        troubled: vec![of(troubled.clone())],
-        table: samples::table(vec![samples::row(&troubled, HealthState::Down)]),
+        affected: vec![of(affected.clone())],
+        table: samples::table(vec![samples::row(&affected, HealthState::Down)]),
         groups: [(text.to_owned(), group)].into(),
         alerts: of(list(&firing)),
         slos: of(list(&budget)),
@@ -284,7 +284,7 @@ fn pages_for(site: Site, change: impl Fn(&mut Value)) -> Vec<(&'static str, Stri
         version: 1,
         episodes: List::default(),
         keeps_history: false,
-        probe: of(troubled.clone()),
+        probe: of(affected.clone()),
         definition: text.to_owned(),
         slos: of(list(&budget)),
         alerts: of(list(&firing)),
@@ -300,7 +300,7 @@ fn pages_for(site: Site, change: impl Fn(&mut Value)) -> Vec<(&'static str, Stri
     let case = Incident {
         whole: of(whole.clone()),
         episode: of(whole["status"]["alerts"][0].clone()),
-        probe: Some(of(troubled)),
+        probe: Some(of(affected)),
         links: vec![Link { name: text.to_owned(), url: text.to_owned() }],
         ..samples::incident(text)
     };

@@ -5,12 +5,12 @@ use probity_api::{Incident, Object};
 
 use crate::attention::{Handling, acknowledge_button, incident_subject, source};
 use crate::controls::Permissions;
+use crate::failing::what;
 use crate::findings::{Condition, Findings, Firing};
 use crate::marks::{Mark, mark};
 use crate::outages::{age, began};
 use crate::shell::incident_path;
 use crate::times::{Now, moment};
-use crate::troubled::what;
 use crate::words::{text, thousands};
 
 /// Additional incidents are only counted, so that the page stays readable when everything fails.

@@ -64,13 +64,13 @@ async fn read_wall(reader: &Reader, asked: &SearchQuery) -> Result<(Search, api:
 
 page!(overview(reader, Query(asked) => Query<SearchQuery>) {
     let (search, found) = read_wall(&reader, &asked).await?;
-    let mut troubled = Vec::new();
-    for api::Troubled { namespace, name, checks, .. } in &found.troubled {
+    let mut affected = Vec::new();
+    for api::Affected { namespace, name, checks, .. } in &found.affected {
         let query = if *checks > TARGETS_IN_DETAIL { "checks=false" } else { "" };
         // A probe that was deleted meanwhile is left out.
-        troubled.extend(reader.one(namespace, name, query).await.ok());
+        affected.extend(reader.one(namespace, name, query).await.ok());
     }
-    let api::Wall { total, troubled_more, groups, ranked, .. } = found;
+    let api::Wall { total, affected_more, groups, ranked, .. } = found;
     let mut changes = reader.list("limit=50").await?;
     let scope = reader.scope.clone();
     let edits = reader.shared.node.query(move |state, _| api::probe_edits(state, &scope));
@@ -78,8 +78,8 @@ page!(overview(reader, Query(asked) => Query<SearchQuery>) {
     let mut view = Overview {
         search,
         total,
-        troubled,
-        troubled_more,
+        affected,
+        affected_more,
         groups,
         alerts: reader.list("").await?,
         slos: reader.list("").await?,

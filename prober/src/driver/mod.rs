@@ -290,7 +290,7 @@ impl Driver {
         let sleep = self.sleep().min(heartbeat).max(WAKE_INTERVAL_MIN);
         tokio::select! {
             () = self.alarm.sleep_until((now + sleep).into_std()) => {}
-            () = self.runs.wait_for_trouble(now + WAKE_INTERVAL_MIN) => {}
+            () = self.runs.wait_for_failure(now + WAKE_INTERVAL_MIN) => {}
             Some(event) = inbox.events.recv() => self.on_stream(event),
             Some(event) = inbox.fault_events.recv() => self.on_fault(event),
             Some(checked) = inbox.checks.recv() => self.on_self_check(checked),

@@ -110,7 +110,7 @@ struct Shared {
     /// collected.
     outcomes: Mutex<Vec<Done>>,
     /// Signals an outcome that is not good, or the end of a look.
-    trouble: Arc<Notify>,
+    failed: Arc<Notify>,
     looks: Arc<Looks>,
     /// Decoded checks by assignment.
     prepared: Cache<u64, Arc<Prepared>>,
@@ -181,10 +181,10 @@ impl Runs {
         config: &ProberConfig,
         session: &Session,
     ) -> io::Result<Runs> {
-        let trouble = Arc::new(Notify::new());
+        let failed = Arc::new(Notify::new());
         let limiter = session.limiter.clone();
         let shared = Shared {
-            looks: Looks::new(context.clone(), health.clone(), trouble.clone(), limiter),
+            looks: Looks::new(context.clone(), health.clone(), failed.clone(), limiter),
             context,
             network: config.self_check.per_run.then(|| HostNetwork::new(config.self_check.timeout)),
             health,
@@ -194,7 +194,7 @@ impl Runs {
             prober: config.name.clone(),
             ahead_us: AtomicI64::new(0),
             outcomes: Mutex::default(),
-            trouble,
+            failed,
             prepared: Cache::new(KEPT_MAX),
         };
         Ok(Runs {
@@ -271,8 +271,8 @@ impl Runs {
     }
 
     /// Waits until a run has ended that is not good, and at least until `earliest`.
-    pub(crate) async fn wait_for_trouble(&self, earliest: tokio::time::Instant) {
-        self.shared.trouble.notified().await;
+    pub(crate) async fn wait_for_failure(&self, earliest: tokio::time::Instant) {
+        self.shared.failed.notified().await;
         tokio::time::sleep_until(earliest).await;
     }
 
@@ -491,7 +491,7 @@ impl Drop for Report {
             Done { assignment: self.assignment, n: self.n, is_copy: self.is_copy, run, ended_at };
         self.shared.outcomes.lock().unwrap_or_else(PoisonError::into_inner).push(done);
         if !is_good {
-            self.shared.trouble.notify_one();
+            self.shared.failed.notify_one();
         }
     }
 }

@@ -44,7 +44,7 @@ pub(crate) struct Looks {
     context: Arc<ProbeContext>,
     health: Health,
     /// Wakes the driver.
-    trouble: Arc<Notify>,
+    failed: Arc<Notify>,
     limiter: SharedLimiter,
     since: Instant,
     state: Mutex<State>,
@@ -54,11 +54,11 @@ impl Looks {
     pub(crate) fn new(
         context: Arc<ProbeContext>,
         health: Health,
-        trouble: Arc<Notify>,
+        failed: Arc<Notify>,
         limiter: SharedLimiter,
     ) -> Arc<Looks> {
         let (since, state) = (Instant::now(), Mutex::default());
-        Arc::new(Looks { context, health, trouble, limiter, since, state })
+        Arc::new(Looks { context, health, failed, limiter, since, state })
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -194,6 +194,6 @@ impl Drop for Ending {
             watch.end(look.as_ref().and_then(|look| look.repeats).unwrap_or_default());
         }
         state.ended.extend(look.map(|look| (self.assignment, look)));
-        self.looks.trouble.notify_one();
+        self.looks.failed.notify_one();
     }
 }

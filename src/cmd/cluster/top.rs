@@ -62,7 +62,7 @@ async fn read(api: &mut Api, words: &str) -> Result<Vec<Line>, Fail> {
     let wall: wire::Overview = parse(&api.page(&path(words)).await?)?;
     let mut view = Overview {
         total: wall.total,
-        troubled_more: wall.troubled_more,
+        affected_more: wall.troubled_more,
         alerts: parse(&api.page("/api/v1/alerts?limit=1000").await?)?,
         slos: parse(&api.page("/api/v1/slos?limit=1000").await?)?,
         changes: parse(&api.page("/api/v1/annotations?limit=5").await?)?,
@@ -79,13 +79,13 @@ async fn read(api: &mut Api, words: &str) -> Result<Vec<Line>, Fail> {
         let checks = *checks <= TARGETS_IN_DETAIL;
         let path = format!("/api/v1/probes/{namespace}/{name}?checks={checks}&limit=1");
         match api.page(&path).await {
-            Ok(probe) => view.troubled.push(parse(&probe)?),
+            Ok(probe) => view.affected.push(parse(&probe)?),
             Err(fail) if fail.code == exit::UNREACHABLE => return Err(fail),
             // The probe was deleted meanwhile.
             Err(_) => {}
         }
     }
-    view.table.counts = wall.count_states(view.troubled.iter().map(|probe| &probe.status));
+    view.table.counts = wall.count_states(view.affected.iter().map(|probe| &probe.status));
     for ProbeGroup { name, count, first } in wall.groups {
         view.groups.insert(name, Group { count, first, ..Group::default() });
     }

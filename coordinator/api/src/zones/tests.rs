@@ -38,7 +38,7 @@ fn read(fleet: &FixedState, path: &str, grant: &str) -> Value {
 }
 
 #[test]
-fn large_table_has_pages_and_begins_with_trouble() {
+fn large_table_has_pages_and_begins_with_failure() {
     let fleet = fleet();
     for (query, first, rows) in
         [("", "p9999", 100), ("page=999", "p9899", 100), ("q=p012", "p0120", 10)]

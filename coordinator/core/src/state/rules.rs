@@ -46,7 +46,7 @@ rules! {
     OneKeyPerOutage = 3;
     /// Failures that begin together share a key, and a message can wait for further results.
     /// Releases up to 0.3.0 have sent a key for each failure at once, and each needs its resolve.
-    OneKeyPerTrouble = 4;
+    OneKeyPerFailure = 4;
     /// The keys of an episode at its receivers include the time at which it fired. A page of a
     /// release up to 0.4.0 must get its resolve under the key without it.
     KeysNameTime = 5;

@@ -218,10 +218,10 @@ fn review_promises_no_page_that_does_not_come_and_hides_no_lost_outage() {
 /// A probe in all zones, which pages after 30 s and has no other alert.
 const PLAIN: [usize; 10] = [0, 0, 6, 0, 4, 0, 0, 4, 0, 4];
 
-fn cause(cluster: &mut Cluster, trouble: &str) {
+fn cause(cluster: &mut Cluster, failure: &str) {
     let world = &mut cluster.world;
     let namespace = "default".to_owned();
-    match trouble {
+    match failure {
         "failing receiver" => {
             let error = "HTTP 500".to_owned();
             let answer = Some(ReceiverAnswer { at_us: world.time_us, status: 500, error });
@@ -248,10 +248,10 @@ fn cause(cluster: &mut Cluster, trouble: &str) {
 }
 
 #[test]
-fn temporary_trouble_neither_hides_nor_causes_a_loss() {
-    for trouble in ["failing receiver", "silence", "silent probers", "no probers", "outage"] {
+fn temporary_failure_neither_hides_nor_causes_a_loss() {
+    for failure in ["failing receiver", "silence", "silent probers", "no probers", "outage"] {
         let mut cluster = Cluster::after(2, &[PLAIN]);
-        cause(&mut cluster, trouble);
+        cause(&mut cluster, failure);
         // A longer `downFor`, and none.
         for (down, fails) in [(1, false), (3, true)] {
             let mut new = PLAIN;
@@ -259,7 +259,7 @@ fn temporary_trouble_neither_hides_nor_causes_a_loss() {
 
             let found = review(&cluster.world.state, files(new));
 
-            assert_eq!(found.failures().next().is_some(), fails, "{trouble}: {found:?}");
+            assert_eq!(found.failures().next().is_some(), fails, "{failure}: {found:?}");
         }
     }
 }

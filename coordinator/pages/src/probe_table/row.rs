@@ -8,12 +8,12 @@ use probity_proto::text::{printable, shorten};
 use super::model::ProbeRow;
 use super::rounds::{bars, collect_rounds, sparkline};
 use crate::charts::Tally;
+use crate::failing::has_error;
 use crate::outages::for_how_long;
 use crate::probe_state::{badge, recovery};
 use crate::runs::{failure, newest_bad};
 use crate::shell::{Site, probe_path};
 use crate::times::{Now, ago, moment};
-use crate::troubled::has_error;
 use crate::words::{capitalized, duration, percent, text};
 
 /// Longer names and notes are cut, so that the page stays small.

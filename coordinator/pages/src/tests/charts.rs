@@ -90,7 +90,7 @@ fn overview_names_the_zone_that_cannot_reach_a_probe() {
     check["health"] = health;
     check["evaluation"]["zones"][1] = samples::timeline("fra", ".....");
     let table = samples::table(vec![samples::row(&cut_off, probity_api::HealthState::Degraded)]);
-    let view = Overview { total: 1, table, troubled: vec![of(cut_off)], ..Overview::default() };
+    let view = Overview { total: 1, table, affected: vec![of(cut_off)], ..Overview::default() };
     assert_has(
         &overview(&site(), &view),
         &["search is degraded: runs fail from ams.", "From ams: HTTP 502", ">1 of 2<"],

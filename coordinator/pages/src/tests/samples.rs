@@ -284,7 +284,7 @@ pub(super) fn view(probes: &[(usize, &str)], alerts: &[&Value]) -> Overview {
                 .insert("shop".to_owned(), Group { count: *count, first, ..Group::default() });
             continue;
         }
-        view.troubled.extend(std::iter::repeat_n(probe, *count));
+        view.affected.extend(std::iter::repeat_n(probe, *count));
     }
     view
 }

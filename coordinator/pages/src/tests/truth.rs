@@ -37,7 +37,7 @@ fn pages(state: &str, verdict: &str) -> [(&'static str, String); 6] {
         Overview { slos: list(&budget), incidents: list(&whole), ..view(&[UP], &[&burn]) };
     if verdict != "up" {
         first.total += 1;
-        first.troubled.push(of(probe.clone()));
+        first.affected.push(of(probe.clone()));
     }
     let events = vec![Event { outage: Some(of(outage)), ..Event::default() }];
     let one = ProbePage {
@@ -117,9 +117,9 @@ fn fifty_failures_are_a_short_table_and_none_can_wait() {
     let name = |i: u64| format!("web-{i:02}");
     let alerts: Vec<Value> =
         (0..50).map(|i| alert_in(i + 1, &format!("probe:{}/down", name(i)), "page")).collect();
-    let troubled = (30..50).map(|i| of(samples::probe(&name(i), "down"))).collect();
+    let affected = (30..50).map(|i| of(samples::probe(&name(i), "down"))).collect();
     let shown = view(&[(50, "down")], &alerts.iter().collect::<Vec<_>>());
-    let shown = Overview { troubled, troubled_more: 30, ..shown };
+    let shown = Overview { affected, affected_more: 30, ..shown };
 
     let page = overview(&site(), &shown);
 
@@ -233,7 +233,7 @@ fn outage_that_a_prober_sees_comes_before_blind_checks() {
     assert!(more.contains("Probity has no data: it gets no results of 1 check."), "{more}");
 
     let mut shown = shown;
-    shown.troubled[0].status.kind = "push".to_owned();
+    shown.affected[0].status.kind = "push".to_owned();
     assert!(
         head(&overview(&site, &shown))[2].starts_with("Probity has no data"),
         "no prober sees it"

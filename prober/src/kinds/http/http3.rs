@@ -73,9 +73,9 @@ impl Sender {
         tokio::select! {
             biased;
             answer = self.send_request(attempt, request) => answer,
-            trouble = line.wait_for_trouble() => {
+            line_failure = line.wait_for_failure() => {
                 let message = "the head of the response does not end";
-                Err(Error::Unanswered(trouble.failure(Reason::HeadersTooLarge, message)))
+                Err(Error::Unanswered(line_failure.failure(Reason::HeadersTooLarge, message)))
             }
         }
     }
@@ -186,7 +186,7 @@ impl Body {
         let data = tokio::select! {
             biased;
             data = next_chunk(&mut self.from) => data.map_err(|e| failure(&self.connection, &e)),
-            trouble = self.line.wait_for_trouble() => Err(trouble.failure(Reason::ProtocolError,
+            line_failure = self.line.wait_for_failure() => Err(line_failure.failure(Reason::ProtocolError,
                 "the body of the response does not continue")),
         };
         let data = data.transpose()?;

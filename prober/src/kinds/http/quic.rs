@@ -105,7 +105,7 @@ pub(super) struct ProbeSocket {
     peer: SocketAddr,
     state: Mutex<State>,
     heard: Notify,
-    troubled: Notify,
+    failed: Notify,
 }
 
 #[derive(Debug, Default)]
@@ -119,7 +119,7 @@ struct State {
 }
 
 /// Why a connection cannot be used any more.
-pub(super) enum Trouble {
+pub(super) enum LineFailure {
     Socket(io::Error),
     /// The target sent too many bytes without completing a response head or a body chunk.
     NoProgress,
@@ -128,7 +128,7 @@ pub(super) enum Trouble {
 impl ProbeSocket {
     fn new(socket: UdpSocket, peer: SocketAddr) -> ProbeSocket {
         let state = Mutex::new(State { allowed_bytes: IDLE_BYTES_MAX, ..State::default() });
-        ProbeSocket { socket, peer, state, heard: Notify::new(), troubled: Notify::new() }
+        ProbeSocket { socket, peer, state, heard: Notify::new(), failed: Notify::new() }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -153,24 +153,24 @@ impl ProbeSocket {
     }
 
     /// Waits until the connection becomes unusable.
-    pub(super) async fn wait_for_trouble(&self) -> Trouble {
+    pub(super) async fn wait_for_failure(&self) -> LineFailure {
         loop {
             {
                 let mut state = self.state();
                 if let Some(e) = state.error.take() {
-                    return Trouble::Socket(e);
+                    return LineFailure::Socket(e);
                 }
                 if state.too_much {
-                    return Trouble::NoProgress;
+                    return LineFailure::NoProgress;
                 }
             }
-            self.troubled.notified().await;
+            self.failed.notified().await;
         }
     }
 
     fn set_error(&self, error: io::Error) {
         self.state().error.get_or_insert(error);
-        self.troubled.notify_one();
+        self.failed.notify_one();
     }
 
     /// Counts received bytes. Returns false if the target has sent more bytes in total than it is
@@ -180,7 +180,7 @@ impl ProbeSocket {
         state.received_bytes += bytes as u64;
         state.too_much |= state.received_bytes > state.allowed_bytes;
         if state.too_much {
-            self.troubled.notify_one();
+            self.failed.notify_one();
         }
         !state.too_much
     }
@@ -273,8 +273,8 @@ impl Attempt<'_> {
         let done = tokio::select! {
             biased;
             done = handshake.connecting => done.map_err(|e| failure(&e)),
-            trouble = handshake.line.wait_for_trouble() => {
-                Err(trouble.failure(Reason::TlsHandshake, "the handshake does not end"))
+            line_failure = handshake.line.wait_for_failure() => {
+                Err(line_failure.failure(Reason::TlsHandshake, "the handshake does not end"))
             }
         };
         let done = done.map(|connection| QuicConnection { connection, line: handshake.line });
@@ -306,21 +306,23 @@ async fn start_handshake(
     tokio::select! {
         biased;
         () = line.heard.notified() => Ok(Handshake { connecting, line, shown }),
-        trouble = line.wait_for_trouble() => Err(match trouble {
-            Trouble::Socket(e) => e,
+        line_failure = line.wait_for_failure() => Err(match line_failure {
+            LineFailure::Socket(e) => e,
             // Cannot happen before the first answer.
-            Trouble::NoProgress => io::Error::other("too many bytes"),
+            LineFailure::NoProgress => io::Error::other("too many bytes"),
         }),
     }
 }
 
-impl Trouble {
+impl LineFailure {
     /// Converts this error into a run's failure. For `NoProgress`, the failure gets the reason
     /// `too_much`, and its message starts with `what`.
     pub(super) fn failure(self, too_much: Reason, what: &str) -> Failure {
         match self {
-            Trouble::Socket(e) => Failure::new(io_reason(&e, Reason::ConnectError), e.to_string()),
-            Trouble::NoProgress => Failure::new(
+            LineFailure::Socket(e) => {
+                Failure::new(io_reason(&e, Reason::ConnectError), e.to_string())
+            }
+            LineFailure::NoProgress => Failure::new(
                 too_much,
                 format!(
                     "{what}: the server sent more than {IDLE_BYTES_MAX} bytes without progress"

@@ -61,12 +61,12 @@ pub(super) struct HopReply {
 impl HopReply {
     /// Builds a reply from an ICMP error that a router or the target sent.
     pub(super) fn error(
-        trouble: IcmpError,
+        icmp_error: IcmpError,
         from: IpAddr,
         target: IpAddr,
         rtt: Duration,
     ) -> HopReply {
-        let said = match trouble {
+        let said = match icmp_error {
             IcmpError::TtlExceeded => String::new(),
             // With this error a target reports that the datagram arrived, but no service uses the
             // port.
@@ -75,7 +75,7 @@ impl HopReply {
             IcmpError::TooBig(mtu) => format!("too big (MTU {mtu})"),
             IcmpError::BadHeader => "parameter problem".to_owned(),
         };
-        HopReply { from, rtt, target: from == target && trouble != IcmpError::TtlExceeded, said }
+        HopReply { from, rtt, target: from == target && icmp_error != IcmpError::TtlExceeded, said }
     }
 }
 

@@ -28,7 +28,7 @@ pub(crate) struct Event {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum EventKind {
     Reply { rtt: Duration, stamps: Stamps },
-    Trouble { trouble: IcmpError, rtt: Duration },
+    IcmpError { icmp_error: IcmpError, rtt: Duration },
 }
 
 /// Which time stamps of a round trip come from the kernel.

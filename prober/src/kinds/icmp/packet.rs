@@ -48,7 +48,7 @@ pub(crate) enum IcmpMessage {
     /// An error about an echo request. `to` is the request's destination. `token` is the random id
     /// in the request's payload. The token is `None` if the error quotes fewer than 16 bytes of the
     /// request.
-    Error { trouble: IcmpError, to: IpAddr, id: u16, sequence: u16, token: Option<u64> },
+    Error { icmp_error: IcmpError, to: IpAddr, id: u16, sequence: u16, token: Option<u64> },
 }
 
 /// Encodes an echo request. The checksum of ICMPv6 covers the IP addresses, so the kernel fills it
@@ -125,11 +125,11 @@ pub(crate) fn parse_v4(message: &[u8], check: bool) -> Option<IcmpMessage> {
     if kind == 0 && code == 0 {
         return reply(message).map(IcmpMessage::Reply);
     }
-    let trouble = trouble_v4(kind, code, u16_at(message, 6)?.into())?;
+    let icmp_error = icmp_error_v4(kind, code, u16_at(message, 6)?.into())?;
     let quoted = message.get(HEADER_BYTES..)?;
     let (inner, _) = inside_v4(quoted)?;
     let to = Ipv4Addr::from(u32_at(quoted, 16)?);
-    error(trouble, to.into(), 8, inner)
+    error(icmp_error, to.into(), 8, inner)
 }
 
 /// Parses an ICMPv6 message. The kernel has already verified its checksum.
@@ -138,14 +138,14 @@ pub(crate) fn parse_v6(message: &[u8]) -> Option<IcmpMessage> {
     if kind == 129 && code == 0 {
         return reply(message).map(IcmpMessage::Reply);
     }
-    let trouble = trouble_v6(kind, code, u32_at(message, 4)?)?;
+    let icmp_error = icmp_error_v6(kind, code, u32_at(message, 4)?)?;
     let quoted = message.get(HEADER_BYTES..)?;
     // Our own requests have no extension headers, so other packets are ignored.
     if quoted.first()? >> 4 != 6 || *quoted.get(6)? != PROTOCOL_ICMPV6 {
         return None;
     }
     let to: [u8; 16] = quoted.get(24..IPV6_HEADER)?.try_into().ok()?;
-    error(trouble, Ipv6Addr::from(to).into(), 128, quoted.get(IPV6_HEADER..)?)
+    error(icmp_error, Ipv6Addr::from(to).into(), 128, quoted.get(IPV6_HEADER..)?)
 }
 
 fn reply(message: &[u8]) -> Option<Echo> {
@@ -160,7 +160,7 @@ fn reply(message: &[u8]) -> Option<Echo> {
 /// that caused it. `inner` is that quote without its IP header. Returns `None` unless `inner`
 /// begins with the complete header of an echo request. The payload may be missing.
 pub(crate) fn error(
-    trouble: IcmpError,
+    icmp_error: IcmpError,
     to: IpAddr,
     request_type: u8,
     inner: &[u8],
@@ -169,7 +169,7 @@ pub(crate) fn error(
         return None;
     }
     Some(IcmpMessage::Error {
-        trouble,
+        icmp_error,
         to,
         id: u16_at(inner, 4)?,
         sequence: u16_at(inner, 6)?,
@@ -178,7 +178,7 @@ pub(crate) fn error(
 }
 
 /// The meaning of an ICMP error (RFC 792, RFC 1122 section 3.2.2.1, RFC 1191).
-pub(crate) fn trouble_v4(kind: u8, code: u8, mtu: u32) -> Option<IcmpError> {
+pub(crate) fn icmp_error_v4(kind: u8, code: u8, mtu: u32) -> Option<IcmpError> {
     match (kind, code) {
         (3, 4) => Some(IcmpError::TooBig(mtu)),
         (3, code) => Some(IcmpError::Unreachable(match code {
@@ -200,7 +200,7 @@ pub(crate) fn trouble_v4(kind: u8, code: u8, mtu: u32) -> Option<IcmpError> {
 }
 
 /// The meaning of an ICMPv6 error (RFC 4443, section 3).
-pub(crate) fn trouble_v6(kind: u8, code: u8, mtu: u32) -> Option<IcmpError> {
+pub(crate) fn icmp_error_v6(kind: u8, code: u8, mtu: u32) -> Option<IcmpError> {
     match kind {
         1 => Some(IcmpError::Unreachable(match code {
             0 => "no route",
@@ -259,7 +259,7 @@ mod tests {
     fn errors_identify_the_quoted_request() {
         let quoted = v4(&request(false, ECHO, 56), [192, 0, 2, 1]);
         let to: IpAddr = [192, 0, 2, 1].into();
-        for (kind, code, mtu, trouble) in [
+        for (kind, code, mtu, icmp_error) in [
             (3, 1, 0, IcmpError::Unreachable("host unreachable")),
             (3, 4, 1_400, IcmpError::TooBig(1_400)),
             (11, 0, 0, IcmpError::TtlExceeded),
@@ -269,7 +269,7 @@ mod tests {
             assert_eq!(
                 parse_v4(&whole, true),
                 Some(IcmpMessage::Error {
-                    trouble,
+                    icmp_error,
                     to,
                     id: ECHO.id,
                     sequence: ECHO.sequence,
@@ -280,7 +280,7 @@ mod tests {
             assert_eq!(
                 parse_v4(&short, true),
                 Some(IcmpMessage::Error {
-                    trouble,
+                    icmp_error,
                     to,
                     id: ECHO.id,
                     sequence: ECHO.sequence,

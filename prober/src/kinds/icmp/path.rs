@@ -112,8 +112,8 @@ async fn trace_by_icmp(
                 EventKind::Reply { rtt, .. } => {
                     HopReply { from: event.from, rtt, target: true, said: String::new() }
                 }
-                EventKind::Trouble { trouble, rtt } => {
-                    HopReply::error(trouble, event.from, to, rtt)
+                EventKind::IcmpError { icmp_error, rtt } => {
+                    HopReply::error(icmp_error, event.from, to, rtt)
                 }
             };
             if let Some(hop) = window.get_mut(event.index as usize % hops) {

@@ -193,7 +193,9 @@ impl Line {
         let stamps = Stamps { transmit_by_kernel: false, receive_by_kernel: false, ttl };
         let what = match message {
             IcmpMessage::Reply(_) => EventKind::Reply { rtt: at.elapsed(), stamps },
-            IcmpMessage::Error { trouble, .. } => EventKind::Trouble { trouble, rtt: at.elapsed() },
+            IcmpMessage::Error { icmp_error, .. } => {
+                EventKind::IcmpError { icmp_error, rtt: at.elapsed() }
+            }
         };
         Some(Event { index: echo.sequence.into(), from, what })
     }

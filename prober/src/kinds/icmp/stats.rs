@@ -18,7 +18,7 @@ pub(super) struct Stats {
     pub(super) reordered: u32,
     highest: Option<u32>,
     first_stamps: Option<Stamps>,
-    trouble: Option<(IcmpError, IpAddr)>,
+    icmp_error: Option<(IcmpError, IpAddr)>,
     /// Interarrival jitter times 16, the form in which RFC 3550 (section A.8) computes it.
     jitter_x16_ns: u64,
     last_rtt_ns: Option<u64>,
@@ -56,9 +56,9 @@ impl Stats {
                         .saturating_sub((self.jitter_x16_ns + 8) / 16);
                 }
             }
-            EventKind::Trouble { trouble, .. } => {
+            EventKind::IcmpError { icmp_error, .. } => {
                 packet.failed = true;
-                self.trouble.get_or_insert((trouble, event.from));
+                self.icmp_error.get_or_insert((icmp_error, event.from));
             }
         }
     }
@@ -72,12 +72,12 @@ impl Stats {
     /// allows. The run can then end early.
     pub(super) fn early_failure(&self, check: &IcmpCheck) -> Option<Failure> {
         let failed = self.packets.iter().filter(|p| p.failed && p.rtt_ns.is_none()).count() as u64;
-        let (trouble, from) = self.trouble?;
+        let (icmp_error, from) = self.icmp_error?;
         let limit = u64::from(check.max_loss_ppm) * u64::from(check.count.max(1));
         if failed == 0 || failed * 1_000_000 <= limit {
             None
         } else {
-            Some(reported_failure(trouble, from))
+            Some(reported_failure(icmp_error, from))
         }
     }
 
@@ -144,7 +144,7 @@ impl Stats {
         let sent = self.packets.len() as u64;
         let lost = sent - self.received();
         if self.received() == 0 {
-            return Err(self.trouble.map_or_else(
+            return Err(self.icmp_error.map_or_else(
                 || {
                     Failure::new(
                         Reason::IcmpNoReply,
@@ -154,7 +154,7 @@ impl Stats {
                         ),
                     )
                 },
-                |(trouble, from)| reported_failure(trouble, from),
+                |(icmp_error, from)| reported_failure(icmp_error, from),
             ));
         }
         if lost * 1_000_000 > u64::from(check.max_loss_ppm) * sent {
@@ -219,8 +219,8 @@ fn check_limit(
 }
 
 /// Converts an error that a router or host reported into the failure of the run.
-fn reported_failure(trouble: IcmpError, from: IpAddr) -> Failure {
-    match trouble {
+fn reported_failure(icmp_error: IcmpError, from: IpAddr) -> Failure {
+    match icmp_error {
         IcmpError::Unreachable(what) => {
             Failure::new(Reason::IcmpUnreachable, format!("{from} reports: {what}"))
         }
@@ -324,10 +324,10 @@ mod tests {
         stats.on_event(&Event {
             index: 9,
             from: [10, 0, 0, 1].into(),
-            what: EventKind::Trouble { trouble: IcmpError::TtlExceeded, rtt: Duration::ZERO },
+            what: EventKind::IcmpError { icmp_error: IcmpError::TtlExceeded, rtt: Duration::ZERO },
         });
         assert!(
-            stats.trouble.is_none(),
+            stats.icmp_error.is_none(),
             "an error for a packet that was never sent must be ignored"
         );
     }
@@ -336,17 +336,17 @@ mod tests {
     fn reported_errors_end_the_run_when_they_exceed_the_allowed_loss() {
         let mut stats = stats_of(&[(0, 100)]);
         let check = IcmpCheck { count: 4, max_loss_ppm: 250_000, ..IcmpCheck::default() };
-        let trouble = |index| Event {
+        let icmp_error = |index| Event {
             index,
             from: [10, 0, 0, 9].into(),
-            what: EventKind::Trouble {
-                trouble: IcmpError::Unreachable("host unreachable"),
+            what: EventKind::IcmpError {
+                icmp_error: IcmpError::Unreachable("host unreachable"),
                 rtt: Duration::ZERO,
             },
         };
-        stats.on_event(&trouble(1));
+        stats.on_event(&icmp_error(1));
         assert!(stats.early_failure(&check).is_none(), "a quarter of the packets may be lost");
-        stats.on_event(&trouble(2));
+        stats.on_event(&icmp_error(2));
         let failure = stats.early_failure(&check).expect("half of the packets failed");
         assert_eq!(
             (failure.reason, failure.message.as_str()),

@@ -15,7 +15,7 @@
 //!   `ProbityNoQuorum` only after the page itself.
 
 use super::pager::{Page, Pager};
-use super::script::{Script, Trouble};
+use super::script::{OwnFailure, Script};
 
 /// An outage is told within this time. docs/design/guarantees.md promises it.
 const NOTIFIED_WITHIN_S: u64 = 120;
@@ -73,8 +73,8 @@ pub(super) fn judge(script: &Script, pager: &Pager, second: u64) -> Ruling {
 fn needless_page(script: &Script, pager: &Pager) -> Option<&'static str> {
     // The thin uplink begins with a time without any. A member that is cut off knows nothing.
     let can_always_see = script.can_be_known()
-        && !script.has(Trouble::ThinUplink)
-        && !script.has(Trouble::MemberCutOff);
+        && !script.has(OwnFailure::ThinUplink)
+        && !script.has(OwnFailure::MemberCutOff);
     if pager.stray_resolves.iter().any(|name| name == "ProbityNoQuorum") {
         return Some("the page about the quorum was resolved, but never sent");
     }

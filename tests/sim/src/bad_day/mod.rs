@@ -5,12 +5,12 @@
 //! `sending.rs` sends to the receiver in `pager.rs`, and `judge.rs` compares what that got with
 //! what the world did.
 
+mod failures;
 mod judge;
 pub(crate) mod pager;
 mod resources;
 pub(crate) mod script;
 pub(crate) mod sending;
-mod troubles;
 
 use crate::client::Ask;
 use crate::world::{Event, Phase, World};
@@ -67,18 +67,18 @@ impl World {
                 return self.violate("R17", detail);
             }
         }
-        for (trouble, from_s) in &script.troubles {
+        for (failure, from_s) in &script.failures {
             if let Some(age_s) = second.checked_sub(*from_s)
                 && second < script.repair_s
             {
-                self.cause(&script, *trouble, age_s);
+                self.cause(&script, *failure, age_s);
             }
         }
         self.targets_up = !script.is_down(second);
         if second == script.repair_s || second == script.well_s {
-            self.end_troubles();
+            self.end_failures();
         }
-        self.keep_long_troubles(&script, second);
+        self.keep_long_failures(&script, second);
         self.after(SECOND_US, Event::BadDay);
     }
 }

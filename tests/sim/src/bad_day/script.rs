@@ -4,7 +4,7 @@ use crate::rng::Rng;
 
 /// A problem of Probity itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Trouble {
+pub(crate) enum OwnFailure {
     /// Each process restarts once, one after the other. This must page nobody.
     Restarts,
     /// All probers restart with their clocks two hours ahead.
@@ -65,9 +65,9 @@ pub(crate) enum Action {
     Commit,
 }
 
-use Trouble::*;
+use OwnFailure::*;
 
-const ALL: [Trouble; 19] = [
+const ALL: [OwnFailure; 19] = [
     Restarts,
     ProberClocksAhead,
     TwoProbersSick,
@@ -94,7 +94,7 @@ const OUTAGE_S: u64 = 130;
 /// How much longer some troubles last, so that a member acts on a state that is long outdated.
 const OUTLAST_S: u64 = 130;
 
-impl Trouble {
+impl OwnFailure {
     /// How many coordinators stop working.
     fn lost_members(self) -> usize {
         usize::from(
@@ -107,7 +107,7 @@ impl Trouble {
 #[derive(Debug, Clone)]
 pub(crate) struct Script {
     /// Each trouble, and when it begins.
-    pub(super) troubles: Vec<(Trouble, u64)>,
+    pub(super) failures: Vec<(OwnFailure, u64)>,
     /// When the target fails. `None`: it never does.
     pub(super) outage_s: Option<u64>,
     /// When the troubles and the outage end.
@@ -132,12 +132,12 @@ impl Script {
         let kinds = ALL.len() as u64;
         let first = ALL[(seed % kinds) as usize];
         let second = ALL[((seed % kinds + seed / kinds) % kinds) as usize];
-        let mut troubles = vec![(first, rng.between(15, 25))];
+        let mut failures = vec![(first, rng.between(15, 25))];
         if second != first {
-            troubles.push((second, rng.between(15, 40)));
+            failures.push((second, rng.between(15, 40)));
         }
         let outage_s = rng.between(42, 60);
-        let needs_three = |t: &Trouble| {
+        let needs_three = |t: &OwnFailure| {
             t.lost_members() > 0 || [LeaderCutFromPager, NoNewConnections, TaskStalls].contains(t)
         };
         let outlasts =
@@ -146,7 +146,7 @@ impl Script {
         // The first seeds have each trouble alone, with an outage.
         let has_recovered = seed >= kinds && rng.percent(15);
         Script {
-            troubles,
+            failures,
             outage_s: if has_recovered { None } else { Some(outage_s) },
             repair_s: outage_s + OUTAGE_S,
             interval_s: *rng.pick(&[1, 2, 5]),
@@ -166,8 +166,8 @@ impl Script {
         }
     }
 
-    pub(super) fn has(&self, trouble: Trouble) -> bool {
-        self.troubles.iter().any(|(own, _)| *own == trouble)
+    pub(super) fn has(&self, failure: OwnFailure) -> bool {
+        self.failures.iter().any(|(own, _)| *own == failure)
     }
 
     pub(super) fn is_down(&self, second: u64) -> bool {
@@ -176,7 +176,7 @@ impl Script {
 
     /// Whether one prober sees the target, and a majority of the coordinators works.
     pub(super) fn can_be_known(&self) -> bool {
-        let lost: usize = self.troubles.iter().map(|(trouble, _)| trouble.lost_members()).sum();
+        let lost: usize = self.failures.iter().map(|(failure, _)| failure.lost_members()).sum();
         lost < 2 && !self.has(ResolverDead) && !self.has(SecretGone)
     }
 

@@ -121,9 +121,9 @@ pub(super) fn outages(script: &Script) -> u64 {
 
 fn noise(script: &Script, page: &Page) -> Option<&'static str> {
     let own = || script.failures.iter().filter(|failure| family(failure.thing.0) == page.family);
-    let troubled: Vec<_> = own().map(|f| f.from_s..=ends_by_s(script, f)).collect();
-    let is_troubled = |second: u64| troubled.iter().any(|time| time.contains(&second));
-    if !(page.opened_s..page.resolved_s.unwrap_or(SHIFT_S)).all(is_troubled) {
+    let affected: Vec<_> = own().map(|f| f.from_s..=ends_by_s(script, f)).collect();
+    let is_affected = |second: u64| affected.iter().any(|time| time.contains(&second));
+    if !(page.opened_s..page.resolved_s.unwrap_or(SHIFT_S)).all(is_affected) {
         return Some("a page is open while all is well");
     }
     None

@@ -13,7 +13,7 @@ use super::sites::Sites;
 use crate::rng::Rng;
 
 /// The events during which a site can go down everywhere.
-const TROUBLES: [Kind; 9] = [
+const FAILURES: [Kind; 9] = [
     Kind::ProberJoins,
     Kind::FarProberJoins,
     Kind::ProberRestarts,
@@ -46,7 +46,7 @@ pub(super) enum Link {
 
 /// Draws the events of the spell that begins at `start_us`.
 pub(super) fn draw(rng: &mut Rng, fleet: Fleet, kind: Kind, start_us: i64) -> Vec<Event> {
-    let first = if kind == Kind::DownMeanwhile { *rng.pick(&TROUBLES) } else { kind };
+    let first = if kind == Kind::DownMeanwhile { *rng.pick(&FAILURES) } else { kind };
     let from_us = start_us + seconds(rng, 300, 600);
     if let Some(events) = draw_sequence(rng, fleet, kind, from_us) {
         return events;
@@ -74,7 +74,7 @@ pub(super) fn draw(rng: &mut Rng, fleet: Fleet, kind: Kind, start_us: i64) -> Ve
             event,
         ];
     }
-    if kind == Kind::DownMeanwhile || TROUBLES.contains(&kind) && rng.percent(50) {
+    if kind == Kind::DownMeanwhile || FAILURES.contains(&kind) && rng.percent(50) {
         return vec![event, draw_outage_during(rng, &event)];
     }
     vec![event]
@@ -167,11 +167,11 @@ fn draw_length_us(rng: &mut Rng, kind: Kind) -> i64 {
 
 /// An outage in one zone widens after it is told. Another trouble can also begin while the
 /// outage's alert is pending.
-fn draw_outage_during(rng: &mut Rng, trouble: &Event) -> Event {
-    let widens = matches!(trouble.kind, Kind::DownInZone | Kind::EdgeFails);
-    let sites = if widens { trouble.sites } else { Sites::PUBLIC }.draw(rng, 1);
-    let earliest_us = trouble.from_us + if widens { 4 * MINUTE_US } else { -MINUTE_US };
-    let from_us = earliest_us + rng.below((trouble.until_us - earliest_us) as u64) as i64;
+fn draw_outage_during(rng: &mut Rng, failure: &Event) -> Event {
+    let widens = matches!(failure.kind, Kind::DownInZone | Kind::EdgeFails);
+    let sites = if widens { failure.sites } else { Sites::PUBLIC }.draw(rng, 1);
+    let earliest_us = failure.from_us + if widens { 4 * MINUTE_US } else { -MINUTE_US };
+    let from_us = earliest_us + rng.below((failure.until_us - earliest_us) as u64) as i64;
     let until_us = from_us + seconds(rng, 180, 600);
     Event { kind: Kind::DownMeanwhile, sites, hosts: Hosts::ALL, from_us, until_us }
 }

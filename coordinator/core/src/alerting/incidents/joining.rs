@@ -35,7 +35,7 @@ pub(crate) fn update(state: &mut State, is_excused: IsExcused) {
     }
     let new = join_by_topic(state);
     join_causes(state);
-    if state.follows(Rule::OneKeyPerTrouble) {
+    if state.follows(Rule::OneKeyPerFailure) {
         join_together(state, &new, is_excused);
     }
     mark_consequences(state);

@@ -42,7 +42,7 @@ pub(crate) fn new_row(
     route: Option<&String>,
 ) -> OutboxRecord {
     let is_by_outage = match routes::audience(state, &episode.namespace, receiver) {
-        Some(Audience::Pager | Audience::Readers) if state.follows(Rule::OneKeyPerTrouble) => true,
+        Some(Audience::Pager | Audience::Readers) if state.follows(Rule::OneKeyPerFailure) => true,
         Some(Audience::Pager) => state.follows(Rule::OneKeyPerOutage) && episode.outage.is_some(),
         Some(Audience::Readers | Audience::Webhook | Audience::Alertmanager) | None => false,
     };

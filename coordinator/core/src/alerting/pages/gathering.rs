@@ -38,7 +38,7 @@ pub(super) fn is_complete(
     if !timers.has_passed(since_us, channel.route.map_or(0, |route| route.group_wait_us)) {
         return false;
     }
-    if !state.follows(Rule::OneKeyPerTrouble) {
+    if !state.follows(Rule::OneKeyPerFailure) {
         return true;
     }
     let episode = first.episode;

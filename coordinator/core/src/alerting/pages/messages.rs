@@ -190,7 +190,7 @@ pub(super) fn plan(state: &State, channel: &Channel<'_>, timers: &mut Timers) ->
         if let Some(by) = notified.covering(line) {
             steps.push((line.row.key(), Step::Cover(Box::new(by.row.clone()))));
         } else if !ending::is_recovering(state, line.episode)
-            || !state.follows(Rule::OneKeyPerTrouble)
+            || !state.follows(Rule::OneKeyPerFailure)
         {
             let apart = channel.is_pager && line.episode.is_urgent();
             messages.entry((labels.clone(), apart)).or_default().push((line, since_us));

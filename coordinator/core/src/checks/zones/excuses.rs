@@ -40,13 +40,13 @@ fn explains(state: &State, fault: &FaultRecord, check: &CheckRecord, a: &Assignm
     let from_us = fault.created_at_us.saturating_sub_unsigned(a.timeout_us);
     let until_us = if day.ended_at_us == 0 { i64::MAX } else { day.ended_at_us };
     let is_older = (1..from_us).contains(&voter.failing_since_us);
-    (from_us..until_us).contains(&newest_trouble_us(a, voter))
+    (from_us..until_us).contains(&newest_failure_us(a, voter))
         && !is_older
         && day.plan.as_ref().is_some_and(|plan| !expects_failure(state, plan, check))
 }
 
 /// When a prober's newest bad or slow run was due.
-fn newest_trouble_us(a: &AssignmentRecord, voter: &VoterRecord) -> i64 {
+fn newest_failure_us(a: &AssignmentRecord, voter: &VoterRecord) -> i64 {
     let Some(slow) = voter.recent.iter().rposition(|run| run.slower_than > 0) else {
         return voter.last_bad_at_us;
     };

@@ -336,7 +336,7 @@ fn deliver(shared: &Shared, results: &mut ReadResults, now: Instant, wall_now_ns
                 rtt,
                 stamps: Stamps { transmit_by_kernel, receive_by_kernel, ttl: message.ttl },
             },
-            IcmpMessage::Error { trouble, .. } => EventKind::Trouble { trouble, rtt },
+            IcmpMessage::Error { icmp_error, .. } => EventKind::IcmpError { icmp_error, rtt },
         };
         // If the channel is full, the run already has more duplicates than it needs.
         let _ = pending.run.try_send(Event { index: pending.index, from: message.from, what });

@@ -158,13 +158,13 @@ fn parse_error_queue(
             }
             _ => continue,
         };
-        let (trouble, request) = match error.ee_origin {
-            2 => (packet::trouble_v4(error.ee_type, error.ee_code, error.ee_info), 8),
-            3 => (packet::trouble_v6(error.ee_type, error.ee_code, error.ee_info), 128),
+        let (icmp_error, request) = match error.ee_origin {
+            2 => (packet::icmp_error_v4(error.ee_type, error.ee_code, error.ee_info), 8),
+            3 => (packet::icmp_error_v6(error.ee_type, error.ee_code, error.ee_info), 128),
             _ => (None, 0),
         };
-        if let (Some(trouble), Some(from), Some(to), false) = (trouble, from, to, socket.raw)
-            && let Some(heard) = packet::error(trouble, to, request, bytes)
+        if let (Some(icmp_error), Some(from), Some(to), false) = (icmp_error, from, to, socket.raw)
+            && let Some(heard) = packet::error(icmp_error, to, request, bytes)
         {
             results.messages.push(Message { heard, from, ttl: None, stamp_ns: None });
         }

@@ -60,8 +60,9 @@ pub(in crate::kinds::icmp) async fn udp(
     match answered {
         Ok(_) => Ok(Some(HopReply { from: to, rtt, target: true, said: String::new() })),
         // If the queue has no ICMP error, the failure comes from this host.
-        Err(e) => take_icmp_error(&socket)?
-            .map_or(Err(e), |(trouble, from)| Ok(Some(HopReply::error(trouble, from, to, rtt)))),
+        Err(e) => take_icmp_error(&socket)?.map_or(Err(e), |(icmp_error, from)| {
+            Ok(Some(HopReply::error(icmp_error, from, to, rtt)))
+        }),
     }
 }
 
@@ -88,11 +89,12 @@ pub(in crate::kinds::icmp) async fn tcp(
         Ok(_) => Ok(Some(HopReply { from: to, rtt, target: true, said: String::new() })),
         Err(e) if e.kind() == io::ErrorKind::ConnectionRefused => {
             let by_router = take_icmp_error(&error_queue)?
-                .map(|(trouble, from)| HopReply::error(trouble, from, to, rtt));
+                .map(|(icmp_error, from)| HopReply::error(icmp_error, from, to, rtt));
             Ok(by_router.or(Some(HopReply { from: to, rtt, target: true, said: String::new() })))
         }
-        Err(e) => take_icmp_error(&error_queue)?
-            .map_or(Err(e), |(trouble, from)| Ok(Some(HopReply::error(trouble, from, to, rtt)))),
+        Err(e) => take_icmp_error(&error_queue)?.map_or(Err(e), |(icmp_error, from)| {
+            Ok(Some(HopReply::error(icmp_error, from, to, rtt)))
+        }),
     }
 }
 
@@ -116,11 +118,12 @@ fn take_icmp_error(socket: &impl AsRawFd) -> io::Result<Option<(IcmpError, IpAdd
     Ok(message.cmsgs().into_iter().flatten().find_map(|control| match control {
         ControlMessageOwned::Ipv4RecvErr(e, Some(from)) => {
             let from = IpAddr::V4(u32::from_be(from.sin_addr.s_addr).into());
-            packet::trouble_v4(e.ee_type, e.ee_code, e.ee_info).map(|trouble| (trouble, from))
+            packet::icmp_error_v4(e.ee_type, e.ee_code, e.ee_info)
+                .map(|icmp_error| (icmp_error, from))
         }
         ControlMessageOwned::Ipv6RecvErr(e, Some(from)) => {
-            packet::trouble_v6(e.ee_type, e.ee_code, e.ee_info)
-                .map(|trouble| (trouble, IpAddr::V6(from.sin6_addr.s6_addr.into())))
+            packet::icmp_error_v6(e.ee_type, e.ee_code, e.ee_info)
+                .map(|icmp_error| (icmp_error, IpAddr::V6(from.sin6_addr.s6_addr.into())))
         }
         _ => None,
     }))

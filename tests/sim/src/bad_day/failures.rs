@@ -1,7 +1,7 @@
 //! Causes and ends the troubles of a bad day. One coordinator always keeps working and keeps its
 //! way to the pager, because rule R17 ends there.
 
-use super::script::{Action, Script, Trouble};
+use super::script::{Action, OwnFailure, Script};
 use crate::member::Member;
 use crate::net::Host;
 use crate::world::World;
@@ -22,64 +22,68 @@ const UPGRADE_AGE_S: u64 = 20;
 const CUT_BEFORE_S: u64 = 60;
 
 impl World {
-    /// Does what `trouble` does when it is `age_s` seconds old.
-    pub(super) fn cause(&mut self, script: &Script, trouble: Trouble, age_s: u64) {
-        match trouble {
-            Trouble::Restarts => self.restart_in_turn(age_s),
-            Trouble::ThinUplink => self.thin_uplink(age_s),
+    /// Does what `failure` does when it is `age_s` seconds old.
+    pub(super) fn cause(&mut self, script: &Script, failure: OwnFailure, age_s: u64) {
+        match failure {
+            OwnFailure::Restarts => self.restart_in_turn(age_s),
+            OwnFailure::ThinUplink => self.thin_uplink(age_s),
             // The last member restarts, and must still end its page.
-            Trouble::QuorumLost if age_s == 110 => {
+            OwnFailure::QuorumLost if age_s == 110 => {
                 for m in self.working() {
                     self.members[m].restart_us = Some(3 * SECOND_US);
                     self.crash_member(m, false);
                 }
             }
-            Trouble::OneWayDead if age_s == UPGRADE_AGE_S => self.stop_member_if_all_are_well(),
+            OwnFailure::OneWayDead if age_s == UPGRADE_AGE_S => self.stop_member_if_all_are_well(),
             _ if age_s > 0 => {}
-            Trouble::ProberClocksAhead => {
+            OwnFailure::ProberClocksAhead => {
                 for p in 0..self.probers.len() {
                     self.probers[p].clock.wall_offset_us += 7_200 * SECOND_US as i64;
                     self.crash_prober(p, false);
                 }
             }
-            Trouble::TwoProbersSick => self.probers[..2].iter_mut().for_each(|p| p.is_sick = true),
-            Trouble::ResolverDead => self.probers.iter_mut().for_each(|p| p.is_sick = true),
-            Trouble::TwoSecretsGone => {
+            OwnFailure::TwoProbersSick => {
+                self.probers[..2].iter_mut().for_each(|p| p.is_sick = true)
+            }
+            OwnFailure::ResolverDead => self.probers.iter_mut().for_each(|p| p.is_sick = true),
+            OwnFailure::TwoSecretsGone => {
                 self.probers[..2].iter_mut().for_each(|p| p.has_secret = false);
             }
-            Trouble::SecretGone => self.probers.iter_mut().for_each(|p| p.has_secret = false),
-            Trouble::LeaderCutFromPager => self.harm_victim(|member| member.reaches_pager = false),
-            Trouble::LeaderDiskHangs => self.harm_victim(|member| {
+            OwnFailure::SecretGone => self.probers.iter_mut().for_each(|p| p.has_secret = false),
+            OwnFailure::LeaderCutFromPager => {
+                self.harm_victim(|member| member.reaches_pager = false)
+            }
+            OwnFailure::LeaderDiskHangs => self.harm_victim(|member| {
                 member.paused_until = FOR_GOOD_US;
                 member.disk_hangs = true;
             }),
-            Trouble::ClocksStepForward | Trouble::ClocksStepBack => {
+            OwnFailure::ClocksStepForward | OwnFailure::ClocksStepBack => {
                 (0..self.members.len()).for_each(|m| self.correct_clock(m));
             }
-            Trouble::SkewAndDeath => {
+            OwnFailure::SkewAndDeath => {
                 self.kill_for_good();
                 if let Some(m) = self.working().pop() {
                     self.members[m].clock.wall_offset_us += 3 * SECOND_US as i64;
                 }
             }
-            Trouble::QuorumLost => (0..2).for_each(|_| self.kill_for_good()),
-            Trouble::NoNewConnections => self.harm_victim(|member| {
+            OwnFailure::QuorumLost => (0..2).for_each(|_| self.kill_for_good()),
+            OwnFailure::NoNewConnections => self.harm_victim(|member| {
                 member.reaches_pager = false;
                 member.dials = false;
             }),
-            Trouble::OneWayDead => self.kill_one_way(script.is_variant),
-            Trouble::TaskStalls => self.harm_victim(|m| m.stalled = Some(script.stalled_task)),
-            Trouble::Freeze => {
+            OwnFailure::OneWayDead => self.kill_one_way(script.is_variant),
+            OwnFailure::TaskStalls => self.harm_victim(|m| m.stalled = Some(script.stalled_task)),
+            OwnFailure::Freeze => {
                 if let Some(day) = &mut self.bad_day {
                     day.freezes_before = Some(script.freezes_before);
                 }
             }
-            Trouble::PagerAnswersLate => {
+            OwnFailure::PagerAnswersLate => {
                 if let Some(day) = &mut self.bad_day {
                     day.pager.delay_us = LATE_ANSWER_US;
                 }
             }
-            Trouble::MemberCutOff => {}
+            OwnFailure::MemberCutOff => {}
         }
     }
 
@@ -118,13 +122,13 @@ impl World {
     }
 
     /// Causes the troubles that outlast the outage. Runs each second, also after the repair.
-    pub(super) fn keep_long_troubles(&mut self, script: &Script, second: u64) {
+    pub(super) fn keep_long_failures(&mut self, script: &Script, second: u64) {
         let victim = self.victim();
         let Some(day) = &mut self.bad_day else { return };
         if second >= script.well_s {
             return self.members.iter_mut().for_each(|member| member.stalled = None);
         }
-        if script.has(Trouble::MemberCutOff) && second == script.repair_s - CUT_BEFORE_S {
+        if script.has(OwnFailure::MemberCutOff) && second == script.repair_s - CUT_BEFORE_S {
             day.cut_off = victim;
         }
         if let Some(m) = day.frozen {
@@ -198,7 +202,7 @@ impl World {
         }
     }
 
-    pub(super) fn end_troubles(&mut self) {
+    pub(super) fn end_failures(&mut self) {
         for m in 0..self.members.len() {
             if std::mem::take(&mut self.members[m].disk_hangs) {
                 self.end_member(m, true);
