@@ -60,8 +60,8 @@ impl Found {
         }
     }
 
-    /// Adds a line for each of the first `LISTED_MAX` distinct problems, and one line that counts the
-    /// rest.
+    /// Adds a line for each of the first `LISTED_MAX` distinct problems, and one line that counts
+    /// the rest.
     pub(crate) fn some<T, P: Into<Problem>>(
         &mut self,
         all: impl IntoIterator<Item = T>,

@@ -195,8 +195,8 @@ pub(crate) struct Seen {
     /// The probes that have checks without a prober. Each entry is (probe, number of such checks,
     /// reason). The reason says why the first such check has no prober.
     ///
-    /// Only the first `LISTED_MAX` entries have a reason. The cluster status shows those, and merely
-    /// counts the rest.
+    /// Only the first `LISTED_MAX` entries have a reason. The cluster status shows those, and
+    /// merely counts the rest.
     pub(crate) unwatched: Vec<(String, usize, String)>,
     /// The push checks whose job cannot report.
     pub(crate) unheard: FirstLines,

@@ -75,8 +75,8 @@ fn inverted_probes() {
             "sameSerialAs",
         ),
     ] {
-        let reported = "it is unclear which host must be unreachable (leave it out, or write one probe \
-            per host)";
+        let reported = "it is unclear which host must be unreachable (leave it out, or write one \
+            probe per host)";
         check(
             &format!("target: {target}\n{kind}\ninvert: true"),
             &[&format!("3:9: spec.invert: an inverted probe cannot have {what}: {reported}")],

@@ -186,7 +186,7 @@ impl Body {
         let data = tokio::select! {
             biased;
             data = next_chunk(&mut self.from) => data.map_err(|e| failure(&self.connection, &e)),
-            line_failure = self.line.wait_for_failure() => Err(line_failure.failure(Reason::ProtocolError,
+            cause = self.line.wait_for_failure() => Err(cause.failure(Reason::ProtocolError,
                 "the body of the response does not continue")),
         };
         let data = data.transpose()?;

@@ -1,5 +1,5 @@
-//! Finds a recurrence that lasts. A person who saw the service work again has gone back to sleep, so
-//! it must ring again. Short recurrences stay on the first page.
+//! Finds a recurrence that lasts. A user who saw the service recover no longer watches it, so it
+//! must page again. Short recurrences stay on the first page.
 //!
 //! With `downFor: 1m` and a run every 30 s:
 //!
@@ -25,7 +25,8 @@ use crate::slo::bad_runs;
 use crate::state::State;
 use crate::table::Record;
 
-/// A recurrence lasts after three times `downFor`. It also needs six rounds of runs, or three minutes.
+/// A recurrence lasts after three times `downFor`. It also needs six rounds of runs, or three
+/// minutes.
 const DOWN_FOR_TIMES: u64 = 3;
 const ROUNDS_MIN: u64 = 6;
 const USUAL_US: u64 = 3 * MINUTE_US as u64;

@@ -158,8 +158,8 @@ fn has_ended_with_streak(state: &State, outage: &OutageRecord, span: &SlotSpan<'
     })
 }
 
-/// Whether enough probers have had a bad run during the recovery period. One broken path must not keep a
-/// page open.
+/// Whether enough probers have had a bad run during the recovery period. One broken path must not
+/// keep a page open.
 fn is_seen_by_quorum(state: &State, outage: &OutageRecord, span: &SlotSpan<'_>) -> bool {
     let AssignmentRecord { check, prober, .. } = span.assignment;
     let since_us = outage.calm.map_or(0, |recovery| recovery.failed_at_us);

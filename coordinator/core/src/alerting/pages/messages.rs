@@ -119,11 +119,12 @@ impl<'a> Notified<'a> {
     fn covering(&self, new: Line<'a>) -> Option<Line<'a>> {
         let names_target = new.episode.labels.contains_key("target");
         self.about(new, |old| {
-            // A covered burn alert can have the key of another target, which would hide a recurrence.
+            // A covered burn alert can have the key of another target, which would hide a
+            // recurrence.
             if names_target && old.row.covered && subjects::burn(old.episode).is_some() {
                 return false;
             }
-            // A pager gets each recurrence, because a person may have closed the key there unnoticed.
+            // A pager gets each recurrence, because a user may have closed the key there unnoticed.
             old.row.delivered_revision != 0
                 && (old.episode.is_ongoing() || !self.is_pager)
                 && !subjects::has_grown(self.state, new.episode, old.episode)

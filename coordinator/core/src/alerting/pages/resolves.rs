@@ -84,7 +84,8 @@ fn dropped_rows(steps: &[(Key, Step)]) -> BTreeSet<Key> {
     dropped.map(|(key, _)| key.clone()).collect()
 }
 
-/// Whether the outages of an episode recover, and have the shortest recovery period or little of it left.
+/// Whether the outages of an episode recover, and have the shortest recovery period or little of
+/// it left.
 fn is_about_to_end(state: &State, episode: &EpisodeRecord) -> bool {
     let ends_soon = |outage: &OutageRecord| {
         outage.relapses == 0
