@@ -181,7 +181,8 @@ fn probers_own_traffic_does_not_prove_that_a_service_survives() {
         ] {
             let scenario = format!(
                 "{{apiVersion: probity/v1, kind: Scenario, metadata: {{name: {name}, namespace: \
-                 hosts}}, spec: {{targets: {{a: {{}}}}, expect: [{{probe: shop, verdict: up}}], \
+                 hosts}}, spec: {{targets: {{a: {{selector: {{matchLabels: {{zone: a}}}}}}}}, \
+                 expect: [{{probe: shop, verdict: up}}], \
                  steps: [{{name: s, target: a, fault: {fault}, for: 12s}}]}}}}"
             );
             fleet.client.apply(fleet.directory.path(), &scenario);
