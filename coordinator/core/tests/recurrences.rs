@@ -1,4 +1,4 @@
-//! No failure hides behind an old page: neither a recurrence, nor a site that its person never saw.
+//! Tests that an acknowledged or old page does not hide a recurrence, or another site's failure.
 
 use probity_proto::v1::*;
 

@@ -121,7 +121,7 @@ fn newest_period(
     })
 }
 
-/// Keeps the alert of a lasting recurrence if it has rung at some receivers, and has it sent to the
+/// Keeps the alert of a lasting recurrence if it has paged some receivers, and has it sent to the
 /// others. Returns false if it has rung nowhere.
 pub(super) fn tell_the_rest(state: &mut State, key: &str) -> bool {
     let Some(outage) = state.outages.get(key) else { return false };

@@ -142,7 +142,7 @@ pub(crate) fn on_event(
     if matches!(op.kind(), ReceiverEventKind::Acknowledged | ReceiverEventKind::Closed) {
         later.extend(unseen::take_later(state, &mut rows, op.at_us).into_iter().map(Record::key));
     }
-    // A person can act on a key while its resolve waits. A recurrence then needs another key.
+    // A user can act on a key while its resolve waits. A recurrence then needs another key.
     let keys: BTreeSet<Key> = rows.iter().map(|row| row.key()).collect();
     let episodes = rows.iter().filter_map(|row| state.episodes.get(&row.episode));
     let episodes: Vec<_> = episodes.filter(|episode| episode.resolved_at_us == 0).collect();

@@ -2,7 +2,7 @@
 //!
 //! An alert is news unless the receiver's open pages have all its outages, at least as urgently.
 //! Only a new key wakes a person. So a key takes only what began in its first minute, and the
-//! recurrences of that, until a person acts on it.
+//! recurrences of that, until a user acts on it.
 //!
 //! | Time | Alert | The pager gets |
 //! |---|---|---|
