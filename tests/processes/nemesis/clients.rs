@@ -18,6 +18,8 @@ const KEYS: u64 = 5;
 #[derive(Debug, Default, Clone)]
 pub(crate) struct Key {
     pub(crate) acknowledged: u64,
+    /// The number of acknowledged writes.
+    pub(crate) writes: usize,
     /// Values whose writes were not acknowledged. Such a write may already be applied, or may be
     /// applied later.
     pub(crate) unknown: BTreeSet<u64>,
@@ -66,6 +68,7 @@ pub(crate) fn write(
             let key = history.get_mut(&name).expect("it was noted");
             key.unknown.remove(&n);
             key.acknowledged = n;
+            key.writes += 1;
             written.acknowledged.insert((name, n));
         } else {
             written.unknown += 1;

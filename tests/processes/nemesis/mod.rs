@@ -36,6 +36,11 @@ use crate::harness;
 use crate::harness::{Client, assert_account, wait_for};
 
 const WRITERS: usize = 2;
+/// The disturbances go on until this many writes are acknowledged. With some seeds, a busy host has
+/// no leader for most of the planned time.
+const WRITES_MIN: usize = 11;
+/// How long the disturbances may go on after the planned time.
+const OVERTIME_MAX: Duration = Duration::from_secs(300);
 /// The valid reasons for a slot without a run: its prober was dead, was paused or lacked resources.
 /// A lost spool or dropped rows are not valid reasons.
 const VALID_MISS_REASONS: [&str; 6] =
@@ -93,6 +98,10 @@ impl Clients {
         Clients { stop, history, writers, reader }
     }
 
+    fn count_acknowledged(&self) -> usize {
+        self.history.lock().expect("whole").values().map(|key| key.writes).sum()
+    }
+
     /// Stops the clients. Returns the history, the acknowledged writes and the number of reads.
     fn end(self) -> (History, Vec<Written>, u64) {
         self.stop.store(true, Ordering::Relaxed);
@@ -136,7 +145,7 @@ fn check_writes(client: &Client, history: &History, written: &[Written], audit: 
     }
     let acknowledged: BTreeSet<_> =
         written.iter().flat_map(|w| w.acknowledged.iter().cloned()).collect();
-    assert!(acknowledged.len() > 10, "too few writes were acknowledged: {written:?}");
+    assert!(acknowledged.len() >= WRITES_MIN, "too few writes were acknowledged: {written:?}");
     // The audit keeps only 2,000 records, but its watch has seen all of them.
     let recorded = audit.lock().expect("whole").recorded.clone();
     for change in &acknowledged {
@@ -227,7 +236,9 @@ fn nothing_is_lost_under_disturbances_of_every_kind() {
     let watches = Watches::start(&crowd, &client, dir.path());
     let clients = Clients::start(&client, dir.path());
     let end = Instant::now() + Duration::from_secs(seconds);
-    while Instant::now() < end && !clients.reader.is_finished() {
+    let overtime =
+        || if clients.count_acknowledged() < WRITES_MIN { OVERTIME_MAX } else { Duration::ZERO };
+    while Instant::now() < end + overtime() && !clients.reader.is_finished() {
         nemesis.turn(&mut system, &crowd);
         std::thread::sleep(Duration::from_millis(200));
     }
