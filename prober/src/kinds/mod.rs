@@ -257,6 +257,7 @@ fn combine_families(mut v6: RunResult, mut v4: RunResult) -> RunResult {
             result.message = format!("{family}: {}", result.message);
         }
     }
+    v6.trail.is_v6_half = true;
     let found = &v6.oddities | &v4.oddities;
     let certificates = most_urgent(&[&v6.certificates[..], &v4.certificates].concat());
     let certificate_expires_s = first_expiry_s(&certificates);
@@ -396,5 +397,14 @@ mod tests {
 
         assert_eq!(combine_families(bad.clone(), good.clone()).failed_phase, Some(0));
         assert_eq!(combine_families(good, bad).failed_phase, Some(1));
+    }
+
+    #[test]
+    fn trail_says_whether_ipv6_has_failed() {
+        let good = RunResult { reason: Reason::Good, ..RunResult::default() };
+        let bad = RunResult { reason: Reason::ConnectRefused, ..RunResult::default() };
+
+        assert!(combine_families(bad.clone(), good.clone()).trail.is_v6_half);
+        assert!(!combine_families(good, bad).trail.is_v6_half);
     }
 }

@@ -11,6 +11,8 @@ const SERVER_BYTES_MAX: usize = 24;
 pub struct Trail {
     /// The host that the run has looked up last.
     pub(crate) host: String,
+    /// Whether this is the IPv6 half of a run that tests both families.
+    pub(crate) is_v6_half: bool,
     /// Whether the run has connected to a later address, because the first one failed.
     pub(crate) fell_back: bool,
     /// The status of the last response, or 0.

@@ -109,7 +109,7 @@ fn question(spec: &CheckSpec, kind: &Kind, run: &RunResult) -> Option<Question> 
     let has_used_the_time = is_late && lookup > SLOW_DNS && lookup > run.duration / 2;
     if ends_in(run, "resolve") || has_used_the_time {
         let Host::Name(name) = Host::parse(&run.trail.host) else { return None };
-        let is_v6 = net.family() == AddressFamily::V6 || run.message.starts_with("IPv6: ");
+        let is_v6 = net.family() == AddressFamily::V6 || run.trail.is_v6_half;
         let record_type = if is_v6 { RecordType::AAAA } else { RecordType::A };
         let servers = resolvers(net)?;
         return Some(Question { name: name.into_owned(), record_type, servers, is_target: false });
