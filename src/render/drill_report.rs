@@ -209,11 +209,9 @@ fn notes(drills: &[Object<Drill>]) -> Vec<Line> {
     let notes = notes.into_iter().filter(|(applies, _)| *applies).map(|(_, note)| note.to_owned());
     let next = drills.iter().filter_map(|drill| drill.status.next_at).min();
     let next = next.map(|at| format!("A schedule repeats the drill in {}.", remaining(at)));
-    notes
-        .chain(probity_api::drill_caveats(drills.iter().map(|drill| &drill.status)))
-        .chain(next)
-        .map(Line::from)
-        .collect()
+    let statuses = drills.iter().map(|drill| &drill.status);
+    let caveats = probity_api::drill_caveats(statuses, "--deliver marked");
+    notes.chain(caveats).chain(next).map(Line::from).collect()
 }
 
 #[cfg(test)]

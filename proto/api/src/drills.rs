@@ -197,7 +197,11 @@ pub struct DrillFix {
 }
 
 /// What drills do not prove, even if they pass. The command and the operator both say this.
-pub fn drill_caveats<'a>(drills: impl Iterator<Item = &'a Drill> + Clone) -> Vec<String> {
+/// `marked_setting` is how their user asks for marked pages.
+pub fn drill_caveats<'a>(
+    drills: impl Iterator<Item = &'a Drill> + Clone,
+    marked_setting: &str,
+) -> Vec<String> {
     let mut doubts = std::collections::BTreeSet::new();
     for told in drills.clone().flat_map(|drill| &drill.modes).flat_map(|mode| &mode.told) {
         let name = &told.receiver;
@@ -210,7 +214,7 @@ pub fn drill_caveats<'a>(drills: impl Iterator<Item = &'a Drill> + Clone) -> Vec
     }
     let mut all = Vec::from_iter(doubts);
     if drills.into_iter().any(|drill| drill.deliver != "marked") {
-        all.push("the real receivers accept the pages; --deliver marked sends them".to_owned());
+        all.push(format!("the real receivers accept the pages; {marked_setting} sends them"));
     }
     all.push("the pages reach the on-call engineer".to_owned());
     all.push("the probe tests what your users need".to_owned());

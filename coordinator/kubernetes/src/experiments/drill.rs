@@ -69,8 +69,8 @@ fn show(progress: &mut Progress, drills: &[Object<Drill>]) {
         return progress.enter(Phase::Inconclusive, message);
     }
     let paged = modes.iter().filter(|(_, mode)| mode.outcome == DrillOutcome::Paged).count();
-    let caveats = drill_caveats(drills.iter().map(|drill| &drill.status)).join(" ");
-    let caveats = caveats.replace("--deliver marked", "deliver: marked");
+    let statuses = drills.iter().map(|drill| &drill.status);
+    let caveats = drill_caveats(statuses, "deliver: marked").join(" ");
     let summary = format!("{paged} of {} failures would page. {caveats}", modes.len());
     let reason = drills.iter().find_map(|drill| drill.status.reason.as_ref());
     let worst = [Phase::Aborted, Phase::Failed, Phase::Inconclusive];
