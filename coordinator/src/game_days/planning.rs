@@ -9,7 +9,7 @@ use probity_core::{State, gameday, invited, resource_key};
 use probity_proto::ResourceKind;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
-use probity_scenario::{FleetHost, Planned};
+use probity_scenario::{FleetHost, PODS_CAPABILITY, Planned};
 use prost::Message;
 use tonic::Status;
 
@@ -82,22 +82,51 @@ pub(crate) async fn plan(
     node.query(preview).await.map_err(Status::from)
 }
 
+/// The hosts as the leader knows them.
+#[derive(Default)]
+struct Fleet {
+    hosts: Vec<FleetHost>,
+    /// A live prober whose pods are unknown, because its first heartbeat has not arrived yet.
+    unheard: Option<String>,
+}
+
+impl Fleet {
+    fn add(&mut self, state: &State, live: &Live<'_>, prober: &ProberRecord) {
+        if !prober.alive && invited::may_leave(state, prober) {
+            return;
+        }
+        let heard = live.fleet.get(&prober.name).filter(|last| last.heartbeat.sent_us != 0);
+        let lists_pods = |c: &Capability| c.name == PODS_CAPABILITY && c.available;
+        if heard.is_none() && prober.alive && prober.capabilities.iter().any(lists_pods) {
+            self.unheard.get_or_insert_with(|| prober.name.clone());
+        }
+        let pods = heard.map(|last| last.pods.clone()).unwrap_or_default();
+        self.hosts.push(FleetHost { prober: prober.clone(), pods });
+    }
+}
+
+fn chooses_pods(scenario: &Resource) -> bool {
+    let Some(Spec::Scenario(spec)) = &scenario.spec else { return false };
+    spec.targets.iter().any(|group| group.pods.is_some())
+}
+
 /// Chooses among the hosts and pods that exist now.
+///
+/// After an election or a reconnect, the leader lacks a host's pods until its next heartbeat, or
+/// until that host counts as disconnected. The error then has the code `Unavailable`, so that the
+/// caller retries.
 pub(super) async fn for_present_fleet(
     node: &Node,
     scenario: Resource,
     parameters: BTreeMap<String, String>,
     seed: u64,
 ) -> Result<Planned, Status> {
-    let take = |all: &mut Vec<FleetHost>, state: &State, live: &Live<'_>, p: &ProberRecord| {
-        if !p.alive && invited::may_leave(state, p) {
-            return;
-        }
-        let pods = live.fleet.get(&p.name).map(|heard| heard.pods.clone()).unwrap_or_default();
-        all.push(FleetHost { prober: p.clone(), pods });
-    };
-    let probers =
-        api::fold(node, |state| &state.probers, Vec::new(), take).await.map_err(Status::from)?;
+    let fleet = api::fold(node, |state| &state.probers, Fleet::default(), Fleet::add);
+    let Fleet { hosts: probers, unheard } = fleet.await.map_err(Status::from)?;
+    if let Some(name) = unheard.filter(|_| chooses_pods(&scenario)) {
+        let why = format!("prober {name} has not listed its pods yet: try again");
+        return Err(Status::unavailable(why));
+    }
     let filled = probity_scenario::with_filled_targets(&scenario, &parameters);
     let (mut present, error) = match labels::relabel(&filled, &probers).await {
         Ok(present) => (present, None),

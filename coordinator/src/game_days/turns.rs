@@ -11,7 +11,7 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use probity_server::beat;
 use tokio_util::sync::CancellationToken;
-use tonic::Status;
+use tonic::{Code, Status};
 
 use super::planning;
 
@@ -85,6 +85,10 @@ impl Turn {
 
     async fn commit(self, node: &Node) {
         let chosen = self.choose(node).await;
+        if chosen.as_ref().is_err_and(|error| error.code() == Code::Unavailable) {
+            // The turn waits for the next look.
+            return;
+        }
         let answer = ExternalAlertsRecord {
             namespace: self.plan.namespace,
             scenario: self.plan.scenario,

@@ -6,3 +6,4 @@ mod drills;
 mod fault_ends;
 mod one_command;
 mod other_tools;
+mod unknown_pods;

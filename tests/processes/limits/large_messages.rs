@@ -8,13 +8,13 @@ use probity_rpc::v1::fleet_client::FleetClient;
 use crate::harness::{Cluster, wait_for};
 
 /// Opens a prober's stream with a hello, and returns the coordinator's first message.
-fn say_hello(
-    cluster: &Cluster,
+pub(crate) fn say_hello(
+    address: &str,
     hello: ProberHello,
 ) -> Result<Option<CoordinatorMessage>, tonic::Status> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("one");
     runtime.block_on(async {
-        let mut client = FleetClient::new(channel(&cluster.address(0), None).expect("an address"))
+        let mut client = FleetClient::new(channel(address, None).expect("an address"))
             .max_encoding_message_size(usize::MAX);
         let hello = ProberMessage { message: Some(prober_message::Message::Hello(hello)) };
         client.session(futures_util::stream::iter([hello])).await?.into_inner().message().await
@@ -31,11 +31,11 @@ fn prober_logs_why_its_large_hello_is_refused() {
         version: "x".repeat(15 << 20),
         ..ProberHello::default()
     };
-    let refused = say_hello(&cluster, hello.clone()).expect_err("15 MB");
+    let refused = say_hello(&cluster.address(0), hello.clone()).expect_err("15 MB");
     assert_eq!(refused.code(), tonic::Code::InvalidArgument, "{refused:?}");
     let why = "the software version of a prober has 15728640 bytes, at most 128 are allowed";
     assert_eq!(refused.message(), why);
-    let fine = say_hello(&cluster, ProberHello { version: "1".to_owned(), ..hello });
+    let fine = say_hello(&cluster.address(0), ProberHello { version: "1".to_owned(), ..hello });
     assert!(fine.expect("a normal hello is accepted").is_some());
 
     // A real prober logs the reason.

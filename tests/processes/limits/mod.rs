@@ -2,7 +2,7 @@
 
 mod back_pressure;
 mod connections;
-mod large_messages;
+pub(crate) mod large_messages;
 mod memory_limit;
 mod proxy;
 mod reads;
