@@ -87,7 +87,7 @@ guard_total_outage() {
     local delay outage
     play hang aborted 'steps: [{name: hang, fault: process.pause, target: front, for: 2m}],
         abortIf: [{probe: front, downFor: 5s}], expect: [{probe: front, verdict: up}]'
-    report_has '.reason | startswith("abortIf: front gave no response for 5 s")'
+    report_has '.reason | startswith("abortIf: no good run of front was reported for 5 s")'
     delay=$(jq '.status.timeline | map({(.what): .offsetSeconds}) | add | .aborted - .injected' "$WORK/day.json")
     outage=$(jq '[.[] | select(.good).ended] | sort | [.[:-1], .[1:]] | transpose | map(.[1] - .[0]) | max' "$WORK/client.json")
     say "the undo began $delay s after the injection, and the client had no response for $outage s"

@@ -5,6 +5,7 @@ use probity_core::gameday::preview;
 use super::*;
 
 const DOWN_FOR_US: i64 = 5 * S;
+const NO_GOOD_RUN: &str = "abortIf: no good run of web was reported for 5 s";
 
 fn guarded(step: PlannedStep) -> GameDayPlan {
     let down_for_us = DOWN_FOR_US as u64;
@@ -37,8 +38,7 @@ fn total_outage_is_ended_soon_after_down_for_even_if_requests_hang() {
 
         let (reason, after_us) = abort_in(&truth).expect("an abort");
 
-        let what = if truth.hangs { "gave no response" } else { "was down" };
-        assert_eq!(reason, format!("abortIf: web {what} for 5 s"));
+        assert_eq!(reason, if truth.hangs { NO_GOOD_RUN } else { "abortIf: web was down for 5 s" });
         let late_us = after_us - truth.outage.start - DOWN_FOR_US;
         assert!((0..3 * S / 2).contains(&late_us), "{late_us} us late: {truth:?}");
     }
@@ -85,7 +85,21 @@ fn pause_of_the_extra_runs_is_not_called_down() {
 
     let (reason, _) = abort_in(&truth).expect("an abort");
 
-    assert_eq!(reason, "abortIf: web had no good run for 5 s");
+    assert_eq!(reason, NO_GOOD_RUN);
+}
+
+#[test]
+fn healthy_target_is_not_blamed_for_reports_that_cannot_be_committed() {
+    let mut lab = Lab::new(&Truth::new(0, 0..1));
+    lab.stage.start(guarded(step("cut", "db", 60)));
+    for _ in 0..20 {
+        lab.pass(S);
+    }
+    assert!(!lab.stage.day().abort_asked);
+
+    lab.stage.world.pass(DOWN_FOR_US + 2 * S);
+
+    assert_eq!(lab.stage.day().result_reason, NO_GOOD_RUN);
 }
 
 #[test]

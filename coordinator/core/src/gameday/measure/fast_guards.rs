@@ -76,15 +76,14 @@ impl<'a> Lapse<'a> {
     fn describe(&self, down_for_us: u64) -> String {
         let CheckRecord { probe, target_key, .. } = self.check;
         let target = if target_key.is_empty() { String::new() } else { format!(" ({target_key})") };
-        let what = if !self.has_errors {
-            "gave no response"
-        } else if self.failed_until_us < self.since_us.saturating_add_unsigned(down_for_us) {
-            "had no good run"
-        } else {
-            "was down"
-        };
         let zone = self.zone.map(|name| format!(" in zone {}", zone::shown(name)));
-        format!("{probe}{target} {what} for {}{}", exact(down_for_us), zone.unwrap_or_default())
+        let extent = format!("for {}{}", exact(down_for_us), zone.unwrap_or_default());
+        let until_us = self.since_us.saturating_add_unsigned(down_for_us);
+        if self.has_errors && self.failed_until_us >= until_us {
+            return format!("{probe}{target} was down {extent}");
+        }
+        // Requests may hang, but the reports may also be late, for example during an election.
+        format!("no good run of {probe}{target} was reported {extent}")
     }
 }
 
