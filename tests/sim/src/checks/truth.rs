@@ -149,7 +149,7 @@ impl Truth {
             let open = checks.flat_map(|check| assign::of_check(state, &check.check));
             let open: Vec<&AssignmentRecord> = open.filter(|a| a.until_us == 0).collect();
             let wrong = wrong_start(&outage, &runs)
-                .or_else(|| wrong_end(&outage, &runs))
+                .or_else(|| wrong_end(&outage, &runs, self.has_gap(&outage, &runs)))
                 .or_else(|| wrong_count(&outage, &runs));
             let newest = Outage { start_us: outage.latest_start_us, ..outage };
             if let Some(wrong) = wrong.or_else(|| self.wrong_status(state, &newest, &runs, &open)) {
@@ -174,6 +174,17 @@ impl Truth {
             }
         }
         state.ledgers.iter().find_map(|ledger| self.false_forecast(state, ledger))
+    }
+
+    /// Whether a bad run of the latest failure follows a slot without a reported run.
+    fn has_gap(&self, outage: &Outage, runs: &[&Run]) -> bool {
+        let latest = runs.iter().filter(|run| run.due_us >= outage.latest_start_us);
+        let mut bad = latest.filter(|run| self.reported.get(&run.slot) == Some(&true));
+        bad.any(|run| {
+            let (assignment, n) = run.slot;
+            let previous = self.reported.range((assignment, 0)..run.slot).next_back();
+            previous.is_some_and(|((_, earlier), _)| earlier + 1 < n)
+        })
     }
 
     /// Judges "the budget is gone at". A budget is a time of full outage, and each bad run spends
@@ -278,9 +289,10 @@ fn is_scattered(runs: &[&Run], until_us: i64) -> bool {
     streaks.filter(|streak| streak[0].is_bad).count() >= 3
 }
 
-fn wrong_end(outage: &Outage, runs: &[&Run]) -> Option<&'static str> {
-    // The runs of a streak count as evenly spaced, which they are not if the interval has changed.
-    let is_uneven = runs.iter().any(|run| run.interval_us != tolerance_us(runs));
+fn wrong_end(outage: &Outage, runs: &[&Run], has_gap: bool) -> Option<&'static str> {
+    // The runs of a streak count as evenly spaced, which they are not if one is missing, or if the
+    // interval has changed.
+    let is_uneven = has_gap || runs.iter().any(|run| run.interval_us != tolerance_us(runs));
     let is_exact = runs.iter().any(|run| run.is_bad && run.due_us == outage.last_bad_us);
     if !(is_exact || is_uneven && has_run_near(runs, true, outage.last_bad_us)) {
         return Some("its last bad run did not fail");
