@@ -58,6 +58,10 @@ pub(crate) struct Truth {
     /// For each assignment and slot: whether its first committed report says that the run was bad.
     /// A prober that restarts can run a slot again, and that result does not count (R2).
     reported: BTreeMap<(u64, u64), bool>,
+    /// When each slot with a run was due.
+    due_us: BTreeMap<(u64, u64), i64>,
+    /// The slots that a prober with a fast clock has reported before they were due.
+    premature: BTreeSet<(u64, u64)>,
     /// The assignments and slots that were handed out while no fault was active, until they start.
     pub(crate) undisturbed: BTreeSet<(u64, u64)>,
     pub(crate) counts: Counts,
@@ -68,6 +72,7 @@ impl Truth {
     pub(crate) fn run_starts(&mut self, slot: &SlotStart, reason: Reason, true_us: i64) {
         let Ok(spec) = slot.spec() else { return };
         let Some(name) = CheckName::parse(&spec.check) else { return };
+        self.due_us.insert((slot.assignment, slot.n), slot.due_us);
         self.runs.entry((name.probe.to_owned(), name.target.to_owned())).or_default().push(Run {
             slot: (slot.assignment, slot.n),
             due_us: slot.due_us,
@@ -86,15 +91,16 @@ impl Truth {
     }
 
     /// How many bad runs were reported before the first good run of their assignment. Only these
-    /// can be from a zone in which the check has never worked.
+    /// can be from a zone in which the check has never worked. The cluster does not count a run
+    /// whose slot is still in the future.
     pub(super) fn count_early_failures(&self) -> u64 {
         let mut working = None;
         let mut count = 0;
-        for ((assignment, _), is_bad) in &self.reported {
-            if !is_bad {
+        for (slot @ (assignment, _), is_bad) in &self.reported {
+            if !is_bad && !self.premature.contains(slot) {
                 working = Some(assignment);
             }
-            count += u64::from(working != Some(assignment));
+            count += u64::from(*is_bad && working != Some(assignment));
         }
         count
     }
@@ -108,7 +114,11 @@ impl Truth {
                     (from_number(outcome.reason).class(), first + u64::from(outcome.count));
                 if class != Class::Missed {
                     for n in first..end {
-                        self.reported.entry((row.assignment, n)).or_insert(class == Class::Bad);
+                        let slot = (row.assignment, n);
+                        self.reported.entry(slot).or_insert(class == Class::Bad);
+                        if self.due_us.get(&slot).is_some_and(|due_us| *due_us > command.time_us) {
+                            self.premature.insert(slot);
+                        }
                     }
                 }
                 first = end;
