@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use probity_evaluator::timeline::{Timeline, union};
+use probity_proto::check::CheckName;
 use probity_proto::v1::{CheckRecord, Verdict};
 
 use super::streaks::{self, Latest, Outcome, Streak};
@@ -11,6 +12,9 @@ use crate::checks::assign::JOB;
 use crate::checks::verdict::{self, Unit};
 use crate::checks::zones::record;
 use crate::state::State;
+
+/// A burn alert reads the runs of at most this many targets. The limit keeps reads short.
+const CHECKS_MAX: usize = 100;
 
 /// Which runs a reader counts as failures.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -65,7 +69,8 @@ pub(crate) fn read(
         all.retain(|streak| !matches!(streak.outcome, Outcome::Bad | Outcome::Excused));
     }
     let uncounted = all.iter().filter(|streak| streak.runs == 0).map(|streak| streak.until_us);
-    let lost_until_us = state.past_runs.get(check).map_or(0, |record| record.lost_until_us);
+    let lost = state.past_runs.get(check).into_iter().flat_map(|record| &record.lost);
+    let lost_until_us = lost.filter(|time| time.from_us < time_us.end).map(|time| time.until_us);
     let (converted, zones) =
         streaks::for_builder(&all, |outcome| failing.includes(outcome), Streak::is_outage);
     Recorded {
@@ -75,21 +80,26 @@ pub(crate) fn read(
         ),
         zones: zones.into_iter().map(|zone| String::from_utf8_lossy(zone).into_owned()).collect(),
         is_job: all.iter().any(|streak| streak.prober == JOB.as_bytes()),
-        complete_from_us: uncounted.fold(lost_until_us, i64::max),
+        complete_from_us: uncounted.chain(lost_until_us).fold(0, i64::max),
     }
 }
 
-/// The names of the checks of a probe that have stored streaks, including removed targets.
-pub(crate) fn checks_of<'a>(
+/// The checks whose streaks a burn alert reads: those of its probe, including removed targets.
+/// `None` if they are too many.
+pub(crate) fn checks_of_budget<'a>(
     state: &'a State,
+    namespace: &str,
     probe: &str,
-) -> impl Iterator<Item = &'a str> + use<'a> {
+) -> Option<Vec<&'a str>> {
+    let probe = &CheckName { namespace, probe, target: "" }.to_string();
     let targets = format!("{probe}/");
     let latest =
         state.open_history.get(probe).into_iter().chain(state.open_history.prefix(&targets));
     let past = state.past_runs.get(probe).into_iter().chain(state.past_runs.prefix(&targets));
     let deleted = past.map(|record| record.check.as_str()).filter(|c| !state.open_history.holds(c));
-    latest.map(|record| record.check.as_str()).chain(deleted)
+    let all = latest.map(|record| record.check.as_str()).chain(deleted);
+    let checks = Vec::from_iter(all.take(CHECKS_MAX + 1));
+    (checks.len() <= CHECKS_MAX).then_some(checks)
 }
 
 /// How many zones must fail for the verdict "down".

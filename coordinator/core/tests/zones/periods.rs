@@ -64,6 +64,29 @@ fn outage_stays_the_same_after_its_runs_are_settled_and_its_probe_is_deleted() {
 }
 
 #[test]
+fn closed_incident_stays_the_same_while_its_check_flaps_for_long() {
+    let (mut places, _) = moving_outage();
+    places.run(3_600);
+    let before = first_incident(&places.world);
+
+    for _ in 0..100 {
+        for (failing, seconds) in [(&THREE[..], 40), (&[], 10)] {
+            places.fail(failing);
+            places.run(seconds);
+        }
+    }
+    places.run(3_600);
+
+    let record = places.world.state.past_runs.get(SHOP).expect("streaks");
+    assert_eq!(record.lost.len(), 1, "the flapping exceeds the limit");
+    assert_eq!(first_incident(&places.world), before);
+    let all = incidents::all(&places.world.state);
+    let flapping = all.values().nth(1).and_then(|incident| incident.outage(&places.world.state));
+    let length_s = flapping.map(|outage| (outage.end_us - outage.start_us) / S);
+    assert!(length_s.is_some_and(|length_s| length_s.abs_diff(4_990) <= 10), "{flapping:?}");
+}
+
+#[test]
 fn failure_without_an_alert_is_dropped_with_the_latest_runs() {
     let mut places = Places::healthy(&THREE, shop());
     places.fail(&THREE);

@@ -28,9 +28,6 @@ use crate::slo::bad_runs;
 use crate::state::State;
 use crate::table::pair_prefix;
 
-/// A burn alert reads the runs of at most this many targets. The limit keeps reads short.
-const CHECKS_MAX: usize = 100;
-
 /// Returns the outage of an episode. Returns `None` if the alert is not about bad or slow runs.
 pub fn of(state: &State, episode: &EpisodeRecord) -> Option<Outage> {
     story(state, episode)?.outage()
@@ -128,14 +125,12 @@ fn subject_of(state: &State, episode: &EpisodeRecord) -> Option<(Vec<String>, Fa
         return None;
     }
     if let Some(burn) = subjects::burn_of_runs(episode) {
-        let probe = CheckName { namespace, probe: &burn.probe, target: "" }.to_string();
-        let checks = recorded::checks_of(state, &probe).take(CHECKS_MAX + 1);
-        let checks = Vec::from_iter(checks.map(str::to_owned));
+        let checks = recorded::checks_of_budget(state, namespace, &burn.probe)?;
         let failing = match burn.max_duration_us {
             0 => Failing::Bad,
             limit_us => Failing::BadOrSlow(limit_us),
         };
-        return (checks.len() <= CHECKS_MAX).then_some((checks, failing));
+        return Some((checks.into_iter().map(str::to_owned).collect(), failing));
     }
     let AlertSource::Probe { probe, target } = episode.source() else { return None };
     let failing = match episode.evidence.as_ref()?.problem.as_ref()? {
