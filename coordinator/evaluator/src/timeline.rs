@@ -191,6 +191,20 @@ impl Timeline {
         self
     }
 
+    /// Leaves out the failures that begin in the last two intervals of the time in which an outage
+    /// was recovering, and go on. Their runs were still on their way when the outage was found to
+    /// be over, so they belong to the next one.
+    pub fn without_next_outage(mut self, recovering_us: &Range<i64>) -> Timeline {
+        let late_us = recovering_us.start.max(recovering_us.end - 2 * self.interval_us);
+        let mut before = None;
+        self.failures.retain(|failure| {
+            let Range { start, end } = failure.time_us;
+            let continues = before.replace((failure.zone, end)) == Some((failure.zone, start));
+            continues || !failure.is_open || start <= late_us
+        });
+        self
+    }
+
     fn of_failing_zones(&self) -> impl Iterator<Item = &Streak> + Clone {
         let zones = BTreeSet::from_iter(self.failures.iter().map(|failure| failure.zone));
         self.streaks.iter().filter(move |streak| zones.contains(&streak.zone))

@@ -164,3 +164,17 @@ fn overlap_has_the_times_with_enough_weight() {
 
     assert_eq!(overlap(spans, 2), [40..50, 90..95]);
 }
+
+#[test]
+fn failure_that_begins_as_an_outage_is_found_over_belongs_to_the_next_one() {
+    for (histories, expected) in [
+        (".xxxx.............xx", "1-5"),
+        (".xxxx...........xxxx", "1-5 16-19>"),
+        (".xxxx.........xxxx..", "1-5 14-18"),
+        (".xxxx.............xx|..............xxxxxx", "1-5 14-19>"),
+    ] {
+        let timeline =
+            timeline(histories).without_next_outage(&(7 * INTERVAL..195 * INTERVAL / 10));
+        assert_eq!(draw(&timeline.periods()), expected, "{histories}");
+    }
+}

@@ -181,6 +181,7 @@ fn from_record(
         if last.resolved_at_us != 0 {
             // A stray error in the recovery period does not lengthen the outage.
             recorded.timeline = recorded.timeline.without_errors_after(last.resolved_at_us);
+            recorded.timeline = recorded.timeline.without_next_outage(&(last.resolved_at_us..end));
         }
         if episode.is_ongoing() {
             mark_former_zones(state, &check, &mut recorded);
