@@ -43,12 +43,14 @@ pub(super) fn due(state: &State, row: &OutboxRecord) -> Option<Due> {
     // The alerts of all targets of a probe have the same source.
     let probe = episode.labels.get("probe").filter(|_| !episode.labels.contains_key("slo"));
     let outage = if row.resolved && row.group != 0 { outage::of(state, episode) } else { None };
+    let leads_incident = !episode.is_consequence && episode.ending() != Ending::Replaced;
+    let bonus_us = episode.outage.filter(|_| leads_incident).map_or(0, |runs| runs.interval_us);
     Some(Due {
-        length_us: outage.map_or(0, |outage| outage.end_us.abs_diff(outage.start_us)),
+        length_us: outage.map_or(0, |outage| outage.end_us.abs_diff(outage.start_us) + bonus_us),
         row: row.clone(),
         source: words::marked(episode, probe.unwrap_or(&episode.slo)),
         number: episode.number,
-        leads_incident: !episode.is_consequence && episode.ending() != Ending::Replaced,
+        leads_incident,
         is_deleted: matches!(episode.ending(), Ending::Deleted | Ending::ZoneRemoved),
         is_urgent: severity::is_urgent(episode.severity_text()),
     })

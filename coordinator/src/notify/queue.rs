@@ -33,7 +33,9 @@ pub(super) struct Due {
     pub(super) leads_incident: bool,
     /// Whether the alert has ended without a recovery.
     pub(super) is_deleted: bool,
-    /// For a resolve: the length of the outage. The longest one leads its message.
+    /// For a resolve: the length of the outage. The longest one leads its message, because the
+    /// title states that length. The lead of an incident counts one interval more, so that it stays
+    /// in front of consequences that lasted as long.
     pub(super) length_us: u64,
 }
 
@@ -107,7 +109,7 @@ fn units(mut queue: Vec<Due>, is_one_message: bool) -> Vec<Unit> {
         alert_of(&later.row) == alert_of(&first.row) && !is_shared
     });
     queue.sort_by_key(|due| {
-        (!due.is_urgent, !due.leads_incident, Reverse(due.length_us), due.number)
+        (!due.is_urgent, Reverse(due.length_us), !due.leads_incident, due.number)
     });
     gather(queue, |due| (due.row.group, due.says(), (due.row.group == 0).then_some(due.number)))
         .into_iter()
@@ -205,6 +207,19 @@ mod tests {
 
     fn storm() -> Vec<Due> {
         (1..=40).map(|n| due("branches", n, n)).collect()
+    }
+
+    #[test]
+    fn longest_outage_leads_a_resolve_even_if_another_one_caused_it() {
+        for (lengths_us, expected) in [([2, 4], [2, 1]), ([4, 2], [1, 2]), ([4, 4], [1, 2])] {
+            let mut queue = vec![due("db", 0, 1), due("web", 0, 2)];
+            for (due, length_us) in queue.iter_mut().zip(lengths_us) {
+                (due.row.group, due.row.resolved) = (1, true);
+                (due.leads_incident, due.length_us) = (due.source == "db", length_us);
+            }
+
+            assert_eq!(planned(queue, true, 0), [expected]);
+        }
     }
 
     #[test]
