@@ -231,7 +231,9 @@ fn cause(site: &Site, view: &Incident, why: &Why, steps: &Steps) -> Markup {
     let bad =
         view.present().and_then(|probe| Some((&probe.kind, newest_bad(view.checks(probe))?.1)));
     let bad = bad.filter(|(_, run)| run.at >= began);
-    let mut ended = view.around.failures().filter_map(|event| Some((event, event.to?)));
+    // A game day also watches probes that it does not break.
+    let failures = view.around.failures().filter(|event| !event.incidents.is_empty());
+    let mut ended = failures.filter_map(|event| Some((event, event.to?)));
     let explanation = view.episode.status.explanation.as_ref();
     let second_looks = explanation.map_or(&[][..], |words| &words.second_looks);
     html! {

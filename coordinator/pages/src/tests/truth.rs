@@ -155,6 +155,17 @@ fn incident_advises_only_the_rollback_of_its_notification() {
 }
 
 #[test]
+fn game_day_is_the_last_failure_only_if_it_caused_an_incident() {
+    let mut case = samples::incident("v2");
+    assert!(!words(&incident(&site(), &case)).contains("The last time"));
+
+    let game_day = case.around.events.last_mut().expect("the game day");
+    game_day.incidents.push(3);
+
+    assert!(words(&incident(&site(), &case)).contains("The last time"));
+}
+
+#[test]
 fn time_of_the_first_delivery_does_not_move() {
     let mut whole = samples::whole();
     let mut later = whole["status"]["alerts"][0].clone();
