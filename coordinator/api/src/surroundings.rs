@@ -78,6 +78,7 @@ pub fn game_day(day: &GameDayRecord) -> Option<Event> {
         from: time(day.injected_at_us)?,
         to: time(day.ended_at_us).map(|end| time(day.undone_at_us).unwrap_or(end)),
         name: format!("game day {name}"),
+        resource: name.clone(),
         path: format!("/gamedays/{namespace}/{name}"),
         ..Event::default()
     })
@@ -173,6 +174,7 @@ pub(crate) fn windows(
             from: timestamp(start_us),
             to: time(end_us),
             name: format!("maintenance {name}"),
+            resource: name.clone(),
             ..Event::default()
         })
         .collect()

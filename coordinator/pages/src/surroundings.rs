@@ -43,6 +43,8 @@ pub struct Event {
     pub excluded: u64,
     /// What happened, in words.
     pub name: String,
+    /// The name of the game day or the maintenance. Empty for other kinds of events.
+    pub resource: String,
     /// The URL path of the web page about this event. Empty if the event does not have a page.
     pub path: String,
     /// When the first alert about this event fired. `None` if no alert fired, and always `None` for

@@ -86,7 +86,7 @@ fn overlap_us(a: &Range<i64>, b: &Range<i64>) -> u64 {
 /// Whether a game day or a maintenance can have excluded failures. A past window does not remember
 /// that, so the maintenance's present setting decides, if it still exists.
 fn may_exclude(state: &State, namespace: &str, event: &Event) -> bool {
-    let name = event.name.rsplit(' ').next().unwrap_or_default();
+    let name = event.resource.as_str();
     match event.kind {
         EventKind::GameDay => {
             let day = state.game_days.get(&path_key([namespace, name]));
