@@ -9,9 +9,14 @@ use rustls::{ClientConfig, ConfigBuilder, ServerConfig, WantsVerifier};
 const HAS_VERSIONS: &str = "the provider supports the default versions of TLS";
 
 /// The provider, with its default algorithms.
+///
+/// A client sends a key for the first group only. The provider's own order begins with P-384, which
+/// is slow, and costs a probe another round trip where a server does not accept it.
 #[allow(deprecated, reason = "see the header")]
 pub fn provider() -> CryptoProvider {
-    rustls::crypto::ring::default_provider()
+    use rustls::crypto::ring::{default_provider, kx_group};
+    let kx_groups = vec![kx_group::X25519, kx_group::SECP256R1, kx_group::SECP384R1];
+    CryptoProvider { kx_groups, ..default_provider() }
 }
 
 /// Makes [`provider`] the default of the process, for libraries that build their own settings.
@@ -30,4 +35,15 @@ pub fn client_config() -> ConfigBuilder<ClientConfig, WantsVerifier> {
 pub fn server_config() -> ConfigBuilder<ServerConfig, WantsVerifier> {
     let builder = ServerConfig::builder_with_provider(provider().into());
     builder.with_safe_default_protocol_versions().expect(HAS_VERSIONS)
+}
+
+#[cfg(test)]
+mod tests {
+    use rustls::NamedGroup;
+
+    #[test]
+    fn handshake_begins_with_x25519() {
+        let groups = Vec::from_iter(super::provider().kx_groups.iter().map(|group| group.name()));
+        assert_eq!(groups, [NamedGroup::X25519, NamedGroup::secp256r1, NamedGroup::secp384r1]);
+    }
 }
