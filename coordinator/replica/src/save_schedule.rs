@@ -23,6 +23,12 @@ pub(crate) fn routine_periods(config: &Config, state: &State) -> i64 {
     config.routine_periods * if state.members.len() == 1 { ALONE_FACTOR } else { 1 }
 }
 
+/// Whether a member has yet to be found equal to the others.
+pub(crate) fn awaits_comparison(state: &State) -> bool {
+    let meta = state.meta();
+    !meta.unaligned_members.is_empty() || meta.state_differences.iter().any(|d| !d.over)
+}
+
 /// The entries since the last save that all members made.
 #[derive(Debug, Default)]
 pub(crate) struct SaveSchedule {
@@ -44,12 +50,9 @@ impl SaveSchedule {
 
     /// Counts the entry that has led to `state`, and returns whether a save begins at it.
     pub(crate) fn add(&mut self, config: &Config, state: &State, load: EntryLoad) -> bool {
-        let meta = state.meta();
-        let awaits_comparison =
-            !meta.unaligned_members.is_empty() || meta.state_differences.iter().any(|d| !d.over);
         self.entries += 1;
         self.bytes += load.bytes;
-        self.has_news |= !load.is_routine || awaits_comparison;
+        self.has_news |= !load.is_routine || awaits_comparison(state);
         let next = SaveSchedule::new(config, state);
         let routine = routine_periods(config, state);
         let is_worth_a_save = self.has_news

@@ -9,7 +9,7 @@ use raft::RawNode;
 use super::{Replica, Round};
 use crate::entry_load::EntryLoad;
 use crate::interface::{Config, Outputs};
-use crate::save_schedule::{SaveSchedule, routine_periods};
+use crate::save_schedule::{SaveSchedule, awaits_comparison, routine_periods};
 use crate::segments::Segments;
 use crate::snapshot::SnapshotSource;
 use crate::store::{RoundEnd, Store};
@@ -75,7 +75,9 @@ impl Replica {
         self.snapshot_due |= store.snapshot_wanted.replace(false)
             && !self.round.as_ref().is_some_and(|r| r.snapshot);
         let behind = self.applied - store.flushed;
-        let due = behind >= self.config.flush_entries
+        // Under load, such saves would follow each other, and never begin at a common entry.
+        let waits_for_schedule = awaits_comparison(&self.state) && !self.log_is_long();
+        let due = behind >= self.config.flush_entries && !waits_for_schedule
             || self.whole_due
             || behind > 0 && (self.write_due || self.ticks_since_flush >= self.patience_ticks());
         if self.round.is_none() && (due || self.snapshot_due) {
