@@ -177,6 +177,8 @@ fn shifts_with_rare_coincidences_break_no_rule() {
         9_300_387, // Two probes with a common dependency fail in the same second, by themselves.
         27_010_669, // An incident is silenced before its cause fires, and then acknowledged.
         2_212_920_666, // A partial failure returns while another target's burn alert fires.
+        2_944_959_051, // A later failure has more streaks than a check keeps.
+        2_944_959_635, // A failure is reported just after the incident before it has closed.
         3_189_219_848, // A silence ends between the bad runs of a partial failure.
         3_189_219_921, // A target recovers and fails again before its burn alert is renewed.
         4_253_232_284, // A partial failure returns in full, and is acknowledged before its alert.
@@ -189,6 +191,7 @@ fn shifts_with_rare_coincidences_break_no_rule() {
 #[test]
 fn faults_with_rare_coincidences_break_no_rule() {
     for seed in [
+        178,           // The streak of a prober lacks a run.
         224,           // Before an upgrade, late runs extend the outage of a resolved alert.
         60_200_042,    // A prober whose clock is ahead reports a failure from the future.
         60_200_104,    // A ticket about a recurrence is sent anew within its group.
@@ -196,6 +199,9 @@ fn faults_with_rare_coincidences_break_no_rule() {
         2_212_921_642, // Several targets of one burn alert have lasting recurrences.
         2_337_898_733, // A failing zone loses its prober, and the other zone recovers.
         2_337_898_839, // An outage begins while log time lags behind all clocks.
+        2_944_958_985, // A prober reports a good run of a future slot.
+        2_944_959_111, // The streak of a prober lacks a run between two assignments.
+        2_944_959_686, // Saves take so long that the members would never compare their states.
         3_189_220_458, // A prober falls silent before a recurrence that another reports late.
         3_189_220_650, // A delivered alert moves to a new page.
         3_452_183_323, // A prober whose clock is ahead reports a recovery from the future.

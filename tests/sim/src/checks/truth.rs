@@ -186,14 +186,18 @@ impl Truth {
         state.ledgers.iter().find_map(|ledger| self.false_forecast(state, ledger))
     }
 
-    /// Whether a bad run of the latest failure follows a slot without a reported run.
+    /// Whether a bad run of the latest failure follows a slot without a reported run, or a change
+    /// of the assignment.
     fn has_gap(&self, outage: &Outage, runs: &[&Run]) -> bool {
         let latest = runs.iter().filter(|run| run.due_us >= outage.latest_start_us);
         let mut bad = latest.filter(|run| self.reported.get(&run.slot) == Some(&true));
         bad.any(|run| {
             let (assignment, n) = run.slot;
             let previous = self.reported.range((assignment, 0)..run.slot).next_back();
-            previous.is_some_and(|((_, earlier), _)| earlier + 1 < n)
+            match previous {
+                Some(((_, earlier), _)) => earlier + 1 < n,
+                None => run.due_us > outage.latest_start_us + run.interval_us,
+            }
         })
     }
 
