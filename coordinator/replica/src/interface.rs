@@ -20,7 +20,7 @@ pub struct Config {
     /// The leader sends a heartbeat after this many ticks.
     pub heartbeat_ticks: usize,
     /// The state is written to disk after this many applied entries, or after `flush_ticks` if that
-    /// comes first.
+    /// comes first. While a comparison is awaited, only a long log lets this number begin a save.
     pub flush_entries: u64,
     /// The number of ticks between two writes of the state to disk. The write comes earlier if the
     /// number of newly applied entries reaches `flush_entries`.
