@@ -16,9 +16,6 @@ use crate::convert::time;
 use crate::zones::names;
 use crate::{evidence, triggers};
 
-/// A zone is named for recurring failures until it has had none for this many intervals.
-const RECENT_INTERVALS: u64 = 5;
-
 /// The whole status of a check.
 pub(crate) fn describe(assessor: &mut Assessor, state: &State, check: &CheckRecord) -> Health {
     let observed = assessor.observe(state, check);
@@ -132,8 +129,8 @@ fn add_degradation(
 }
 
 fn recently_failed_zones(state: &State, check: &CheckRecord) -> BTreeSet<String> {
-    let since_us = state.now().saturating_sub_unsigned(RECENT_INTERVALS * check.interval_us);
-    let failed = counted_votes(state, check).filter(|voter| voter.last_bad_at_us >= since_us);
+    let failed = counted_votes(state, check)
+        .filter(|voter| verdict::has_failed_recently(state, check, voter));
     let probers = failed.filter_map(|voter| state.probers.get(&voter.prober));
     probers.map(|prober| zone::of(prober).to_owned()).collect()
 }

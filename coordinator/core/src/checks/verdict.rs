@@ -17,6 +17,15 @@ use crate::pair_key;
 use crate::state::facts::{Fact, Moment};
 use crate::state::{State, events};
 
+/// Scattered errors go on until a prober has had none for this many intervals.
+pub(crate) const RECENT_INTERVALS: u64 = 5;
+
+/// Whether a prober's last bad run is so recent that scattered errors may go on.
+pub fn has_failed_recently(state: &State, check: &CheckRecord, voter: &VoterRecord) -> bool {
+    let recent_us = RECENT_INTERVALS.saturating_mul(check.interval_us);
+    voter.last_bad_at_us >= state.now().saturating_sub_unsigned(recent_us)
+}
+
 /// Updates the verdict of a check after a change that was observed at `seen_at_us`.
 pub(crate) fn update(state: &mut State, check: &str, seen_at_us: i64, clock_error_us: u64) {
     voting::update(state, check);

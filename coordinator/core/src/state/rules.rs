@@ -95,4 +95,6 @@ rules! {
     HttpOptions = 7;
     /// A check that no prober suited gets the usual time for its first result.
     FirstPlacement = 7;
+    /// An alert about scattered errors names only the zones that have had one recently.
+    RecentZones = 7;
 }

@@ -4,6 +4,7 @@ use probity_core::alerting::incidents;
 use probity_core::alerting::outage::{self, Outage};
 use probity_core::alerting::words::{self, FactKind};
 use probity_core::history;
+use probity_proto::v1::resource::Spec;
 
 use super::places::*;
 use crate::common::*;
@@ -171,4 +172,30 @@ fn outage_that_spans_the_upgrade_keeps_its_start() {
 
     let after = first_incident(&places.world);
     assert_eq!((after.start_us, after.bad_runs), (before.start_us, 12));
+}
+
+#[test]
+fn burn_alert_does_not_name_a_zone_whose_failure_has_ended() {
+    for limit_us in [0, S as u64 / 2] {
+        let mut objective = slo("uptime", "shop", limit_us);
+        if let Some(Spec::Slo(spec)) = &mut objective.spec {
+            spec.target_ppm = 999_900;
+        }
+        let resources = vec![site("shop", |spec| spec.alerts.clear()), objective];
+        let mut places = Places::healthy(&THREE, resources);
+        for (failing, seconds) in [(&["lon", "sin"][..], 200), (&["sin"], 70)] {
+            match limit_us {
+                0 => places.fail(failing),
+                _ => places.slow = failing.to_vec(),
+            }
+            places.run(seconds);
+
+            let state = &places.world.state;
+            let firing = state.episodes.iter().find(|episode| episode.resolved_at_us == 0);
+            let heading = words::of(state, firing.expect("a burn alert")).heading;
+            let named = format!(" from {}: ", failing.join(", "));
+            assert!(heading.contains(&named), "{heading}");
+            assert!(heading.ends_with("It works from fra"), "{heading}");
+        }
+    }
 }
