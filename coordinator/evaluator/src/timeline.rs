@@ -210,10 +210,10 @@ impl Timeline {
         self.streaks.iter().filter(move |streak| zones.contains(&streak.zone))
     }
 
-    /// The runs in a time, of the zones that have a failure.
-    pub fn count(&self, time_us: &Range<i64>) -> Counts {
+    /// The runs of some zones in a time.
+    pub fn count(&self, zones: &[usize], time_us: &Range<i64>) -> Counts {
         let mut counts = Counts::default();
-        for streak in self.of_failing_zones() {
+        for streak in self.streaks.iter().filter(|streak| zones.contains(&streak.zone)) {
             let sum = if streak.is_bad { &mut counts.bad } else { &mut counts.good };
             *sum += streak.runs_in(time_us);
         }
@@ -298,7 +298,7 @@ impl Timeline {
             is_end_seen: good_us.is_some_and(is_prompt) && last.is_some_and(|f| !f.is_open),
             interval_us: self.interval_us,
             is_scattered: self.most_of_one_prober(begins_failure) > 1
-                && self.count(&(time_us.start..last_bad_us)).good > 0,
+                && self.good_runs(&(time_us.start..last_bad_us)) > 0,
         }
     }
 

@@ -100,11 +100,11 @@ fn single_bad_runs_are_errors_in_any_number_of_zones() {
 }
 
 #[test]
-fn counts_belong_to_their_time_and_to_the_zones_that_failed() {
+fn counts_belong_to_their_time_and_zones() {
     let timeline = timeline("..x...x..|.........|....xx...");
 
-    assert_eq!(timeline.count(&(2 * INTERVAL..7 * INTERVAL)), Counts { bad: 4, good: 6 });
-    assert_eq!(timeline.count(&(7 * INTERVAL..i64::MAX)), Counts { bad: 0, good: 4 });
+    assert_eq!(timeline.count(&[0, 2], &(2 * INTERVAL..7 * INTERVAL)), Counts { bad: 4, good: 6 });
+    assert_eq!(timeline.count(&[0, 2], &(7 * INTERVAL..i64::MAX)), Counts { bad: 0, good: 4 });
 }
 
 #[test]

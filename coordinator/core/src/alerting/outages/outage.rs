@@ -196,7 +196,7 @@ fn from_record(
         story.failed_zones.extend(whole.map(|failure| recorded.zones[failure.zone].clone()));
         let onset_us = recorded.timeline.latest_onset_us(start_us..start);
         story.worse_from_us = story.worse_from_us.max(onset_us);
-        let runs = Runs::Recorded(recorded.timeline);
+        let runs = Runs::Recorded(recorded.timeline, recorded.zones);
         story.add_part(Part { check, time_us: start_us..end, runs }, periods);
     }
     decide_status(state, episode, &failing_checks, &mut story);
@@ -318,7 +318,7 @@ pub fn of_down(state: &State, name: &str) -> Option<Story> {
     if recorded.complete_from_us <= start_us && recorded.timeline.fails_near(down_us) {
         let timeline = recorded.timeline.since(start_us);
         let periods = timeline.periods();
-        let runs = Runs::Recorded(timeline);
+        let runs = Runs::Recorded(timeline, recorded.zones);
         story.add_part(Part { check: name.to_owned(), time_us: start_us..i64::MAX, runs }, periods);
     } else {
         story = alert_counts::of_votes(state, name, start_us)?;

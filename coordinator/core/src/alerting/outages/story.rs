@@ -91,7 +91,8 @@ impl Outage {
 /// Where the counts of a part come from.
 #[derive(Debug, Clone)]
 pub(super) enum Runs {
-    Recorded(Timeline),
+    /// With the names of the timeline's zones.
+    Recorded(Timeline, Vec<String>),
     Counted(BadRuns),
 }
 
@@ -105,13 +106,25 @@ pub(super) struct Part {
 }
 
 impl Part {
+    /// The check, with the name of each zone in which it has failed.
+    fn failed_places(&self) -> Vec<(&str, &str)> {
+        let Runs::Recorded(timeline, names) = &self.runs else { return Vec::new() };
+        let failures = timeline.failures().iter();
+        failures.map(|failure| (self.check.as_str(), names[failure.zone].as_str())).collect()
+    }
+
     /// The runs from `from_us` to the last bad run of the outage, and the good ones after that.
-    fn count(&self, from_us: i64, last_bad_us: i64) -> [u64; 3] {
+    /// A zone counts throughout if it has failed in any part of the outage.
+    fn count(&self, failed: &BTreeSet<(&str, &str)>, from_us: i64, last_bad_us: i64) -> [u64; 3] {
         match &self.runs {
-            Runs::Recorded(timeline) => {
+            Runs::Recorded(timeline, names) => {
+                let has_failed =
+                    |zone: &usize| failed.contains(&(self.check.as_str(), names[*zone].as_str()));
+                let zones = Vec::from_iter((0..names.len()).filter(has_failed));
                 let from_us = from_us.max(self.time_us.start);
-                let Counts { bad, good } = timeline.count(&(from_us..last_bad_us + 1));
-                [bad, good, timeline.count(&(from_us.max(last_bad_us + 1)..i64::MAX)).good]
+                let Counts { bad, good } = timeline.count(&zones, &(from_us..last_bad_us + 1));
+                let since = timeline.count(&zones, &(from_us.max(last_bad_us + 1)..i64::MAX));
+                [bad, good, since.good]
             }
             Runs::Counted(runs) if runs.first_us < from_us => [0; 3],
             Runs::Counted(runs) if runs.last_us < last_bad_us => {
@@ -221,12 +234,13 @@ impl Story {
     fn count(&self, last_bad_us: i64) -> [u64; 3] {
         let mut parts = Vec::from_iter(&self.parts);
         parts.sort_by_key(|part| (part.time_us.start, std::cmp::Reverse(part.time_us.end)));
+        let failed = BTreeSet::from_iter(self.parts.iter().flat_map(Part::failed_places));
         let mut counted_until_us: BTreeMap<&str, i64> = BTreeMap::new();
         // For each probe: the sums of all its targets together, and of the single ones.
         let mut sums: BTreeMap<_, [[u64; 3]; 2]> = BTreeMap::new();
         for part in parts {
             let until_us = counted_until_us.entry(&part.check).or_insert(i64::MIN);
-            let counts = part.count(*until_us, last_bad_us);
+            let counts = part.count(&failed, *until_us, last_bad_us);
             *until_us = part.time_us.end.max(*until_us);
             let name = CheckName::parse(&part.check);
             let is_target = name.as_ref().is_some_and(|name| !name.target.is_empty());
