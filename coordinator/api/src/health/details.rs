@@ -146,7 +146,8 @@ fn add_recovery(health: &mut Health, assessor: &mut Assessor, state: &State, che
     }
     // A bad run that was too rare to renew the alert is still the last failure.
     let failed_us = counted_votes(state, check).map(|voter| voter.last_bad_at_us).max();
-    let failed_us = failed_us.unwrap_or(0);
+    // A vote begins anew when its prober returns.
+    let failed_us = failed_us.max(history::last_bad_us(state, &check.check)).unwrap_or(0);
     // An alert on all targets also counts the failures of the others.
     let is_own = check.target_key.is_empty() || failed_us == 0 || is_slow(latest);
     let last_us = if is_own { latest.last_bad_us.max(failed_us) } else { failed_us };

@@ -155,6 +155,12 @@ pub fn down_times(state: &State, check: &CheckRecord) -> DownTimes {
     DownTimes { check: union(times), zones }
 }
 
+/// The latest stored bad run of a check, also if its prober has restarted or left since.
+pub fn last_bad_us(state: &State, check: &str) -> Option<i64> {
+    let bad = all_streaks(state, check).filter(|streak| Failing::Bad.includes(streak.outcome));
+    bad.map(|streak| streak.last_us).max()
+}
+
 /// A time at which a check that is down had begun to fail, according to its votes.
 pub(crate) fn down_since_us(check: &CheckRecord) -> Option<i64> {
     let since_us =
