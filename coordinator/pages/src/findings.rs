@@ -197,6 +197,10 @@ impl<'a> Firing<'a> {
         match status.outage.as_ref().map(|outage| &outage.state) {
             Some(OutageState::Failing) => Condition::Failing,
             Some(OutageState::Unknown | OutageState::Other(_)) => Condition::Unknown,
+            // Another target can be down before its own alert fires.
+            Some(OutageState::Recovered | OutageState::Ended) if self.is_down() => {
+                Condition::Failing
+            }
             Some(OutageState::Recovered | OutageState::Ended) => Condition::Recovered,
             // An older coordinator sends neither an outage nor an explanation.
             None if status.explanation.is_none() && self.is_down() => Condition::Failing,

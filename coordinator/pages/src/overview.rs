@@ -122,7 +122,7 @@ fn split<'a>(view: &Overview, found: &'a Findings<'_>) -> (Incidents<'a>, Incide
     let Some(first) = found.urgent.first() else { return Default::default() };
     found.urgent.iter().partition(|firing| match first.condition() {
         Condition::Failing => firing.condition() == Condition::Failing,
-        Condition::Recovered if is_any_down && !firing.is_down() => false,
+        Condition::Recovered if is_any_down => false,
         Condition::Other | Condition::Unknown | Condition::Recovered => {
             std::ptr::eq(*firing, first)
         }

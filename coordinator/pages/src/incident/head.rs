@@ -1,7 +1,7 @@
 //! The head of an incident's page: what is true now, since when, and who takes care.
 
 use maud::{Markup, html};
-use probity_api::{AlertState, HealthState};
+use probity_api::{AlertState, HealthState, OutageState};
 
 use super::view::Incident;
 use crate::attention::{Handling, incident_subject, outage};
@@ -25,7 +25,11 @@ pub(super) fn head(view: &Incident, handling: &Handling<'_>, now: Now<'_>) -> He
         }
     };
     let own = own.or(episode.outage.as_ref());
-    let after = own.and_then(|outage| aftermath(&about, outage, now));
+    // Another target can be down before its own alert fires.
+    let is_down =
+        view.probe.as_ref().is_some_and(|p| *p.status.health().observed() == HealthState::Down);
+    let past = own.filter(|outage| !(is_down && outage.state == OutageState::Recovered));
+    let after = past.and_then(|outage| aftermath(&about, outage, now));
     // The status of the probe describes the incident only while that is about its current runs.
     let is_current = own.is_some() && after.is_none();
     let health = view.probe.as_ref().filter(|_| is_current).map(|probe| probe.status.health());
