@@ -34,6 +34,17 @@ use truth::Truth;
 
 /// Four times each story.
 const SEEDS: u64 = 48;
+/// Histories with rare coincidences. They run unless `PROBITY_FIRST_SEED` is set.
+const PINNED: [u64; 8] = [
+    2_944_959_232, // A zone recovers in the period of a burn alert.
+    2_944_959_391, // An outage of one zone recurs in all zones.
+    2_944_959_429, // An edit comes between the good runs of a recovery.
+    2_944_959_584, // A prober stops before it sees the recovery.
+    2_944_959_733, // The prober with the last bad run restarts.
+    2_944_959_751, // A job stays silent through a restart of the coordinator.
+    2_944_959_764, // One target recovers while another is down and has no alert yet.
+    2_944_959_816, // A job stays silent through a restart of all processes.
+];
 /// So many false statements are printed for each surface and reason.
 const EXAMPLES_MAX: usize = 2;
 
@@ -125,9 +136,11 @@ fn number(variable: &str) -> Option<u64> {
 
 #[test]
 fn each_statement_is_true() {
-    let first = number("PROBITY_FIRST_SEED").unwrap_or(0);
+    let chosen = number("PROBITY_FIRST_SEED");
+    let first = chosen.unwrap_or(0);
     let count = number("PROBITY_SEEDS").unwrap_or(SEEDS);
-    let seeds = Mutex::new(first..first + count);
+    let seeds =
+        Mutex::new((first..first + count).chain(PINNED.into_iter().filter(|_| chosen.is_none())));
     let report = Mutex::new(Report { quotes_documents: count == 1, ..Report::default() });
     let runtime = Runtime::new().expect("a runtime");
 

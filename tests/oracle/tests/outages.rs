@@ -68,6 +68,20 @@ impl<'a> Outages<'a> {
         })
     }
 
+    /// A job gets a whole interval after such a restart. Until its silence counts again, its outage
+    /// ends with the last report that was missed before the stop.
+    fn paused_silences(&self) -> Vec<Between> {
+        let time_of = |act| self.truth.past_acts().find(|(_, own)| *own == act).map(|(us, _)| us);
+        let times = time_of(Act::StopCoordinator).zip(time_of(Act::StartCoordinator));
+        let Some((stop_us, start_us)) = times else { return Vec::new() };
+        let jobs = self.lanes.iter().filter(|lane| {
+            self.truth.history.probes[lane.probe].is_job()
+                && self.truth.now_us <= start_us + 2 * lane.interval_us
+        });
+        let missed = jobs.filter_map(|lane| lane.between(0, stop_us).last().filter(|r| r.is_bad));
+        missed.map(|run| Between::exactly(run.at_us)).collect()
+    }
+
     fn ends(&self) -> impl Iterator<Item = Between> {
         let last = self.streaks.iter().filter(|(lane, own)| {
             !self.solid.iter().any(|(other, solid)| {
@@ -94,6 +108,7 @@ impl<'a> Outages<'a> {
             }
         };
         starts.extend(self.resumed_silences());
+        ends.extend(self.paused_silences());
         starts.retain(|at_us| self.is_near(outage.start, Between::exactly(*at_us)));
         // With "at least", the stated end is only that of the results.
         let is_open = outage.length.is_some_and(|length| length.1 == DAY_US);
@@ -174,6 +189,7 @@ impl<'a> Outages<'a> {
                 .any(|(lane, streak)| streak.until_us >= self.truth.now_us - 2 * lane.interval_us);
             let latest_us = self.streaks.iter().map(|(_, streak)| streak.last_us).max();
             let end_us = if is_recent { last_us } else { latest_us.unwrap_or(0) };
+            let end_us = self.paused_silences().iter().fold(end_us, |us, end| us.min(end.0));
             self.has_onset(Between(end_us - self.slack_us - length.1, self.truth.now_us - length.0))
         })
     }
@@ -186,8 +202,10 @@ impl<'a> Outages<'a> {
             // The report of a run of the last second can be on its way.
             [self.truth.now_us, self.truth.now_us - SECOND_US].into_iter().any(|known_us| {
                 let known = counted.clone().map(|(_, s)| s).filter(|s| s.first_us <= known_us);
-                let last = known.max_by_key(|streak| streak.last_us);
-                last.is_some_and(|s| self.is_near(Some(at), Between(s.last_us, s.until_us)))
+                // The prober that was the last to see a good run need not have the last bad one.
+                let ends = known.map(|streak| Between(streak.last_us, streak.until_us));
+                let end = ends.reduce(|a, b| Between(a.0.max(b.0), a.1.max(b.1)));
+                end.is_some_and(|end| self.is_near(Some(at), end))
             })
         })
     }
