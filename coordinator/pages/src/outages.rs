@@ -82,7 +82,15 @@ pub(crate) fn aftermath(subject: &str, outage: &Outage, now: Now<'_>) -> Option<
         OutageState::Unknown => Some(format!(
             "{subject} failed for {length} until {end}, and its state is not known since."
         )),
-        OutageState::Ended if outage.end_unseen => Some(format!("{subject} failed for {length}.")),
-        OutageState::Ended => Some(format!("{subject} failed for {length}, until {end}.")),
+        OutageState::Ended => Some(has_ended(subject, outage, now)),
+    }
+}
+
+/// Describes an outage in the past tense, and says nothing about the present.
+pub(crate) fn has_ended(subject: &str, outage: &Outage, now: Now<'_>) -> String {
+    let (length, end) = (length(outage), moment(outage.ended_at, now));
+    match outage.end_unseen {
+        true => format!("{subject} failed for {length}."),
+        false => format!("{subject} failed for {length}, until {end}."),
     }
 }

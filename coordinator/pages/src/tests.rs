@@ -196,17 +196,20 @@ fn incident_answers_the_questions_of_a_person_on_call() {
 
 #[test]
 fn incident_that_no_longer_fires_does_not_claim_an_outage() {
-    for (state, outage, resolved_at, expected) in [
+    for (state, outage, resolved_at, verdict, expected) in [
         (
             "cooling down",
             "recovered",
             None,
+            "up",
             "checkout is recovering: no failure since 03:06, after a problem of 2 min.",
         ),
+        ("cooling down", "recovered", None, "down", "checkout failed for 2 min, until 03:06."),
         (
             "resolved",
             "ended",
             Some("2026-12-23T03:10:00Z"),
+            "down",
             "checkout failed for 2 min, until 03:06.",
         ),
     ] {
@@ -215,8 +218,8 @@ fn incident_that_no_longer_fires_does_not_claim_an_outage() {
         whole["status"]["outage"] = samples::outage(outage, 120);
         whole["status"]["resolvedAt"] = json!(resolved_at);
 
-        // The probe is down again, which is a later incident.
-        let probe = Some(of(probe("checkout", "down")));
+        // If the probe is down again, that is a later incident.
+        let probe = Some(of(probe("checkout", verdict)));
         let page = incident(&site(), &Incident { probe, ..samples::page_of(&whole) });
 
         let [class, _, sentence, _] = head(&page);

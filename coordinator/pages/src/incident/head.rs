@@ -5,7 +5,7 @@ use probity_api::{AlertState, HealthState, OutageState};
 
 use super::view::Incident;
 use crate::attention::{Handling, incident_subject, outage};
-use crate::outages::{aftermath, length};
+use crate::outages::{aftermath, has_ended, length};
 use crate::probe_state::recovery;
 use crate::runs::{failure, newest_bad};
 use crate::shell::{Head, Section};
@@ -25,11 +25,13 @@ pub(super) fn head(view: &Incident, handling: &Handling<'_>, now: Now<'_>) -> He
         }
     };
     let own = own.or(episode.outage.as_ref());
-    // Another target can be down before its own alert fires.
+    // A probe that is down is not recovering, but its failure may belong to a later incident.
     let is_down =
         view.probe.as_ref().is_some_and(|p| *p.status.health().observed() == HealthState::Down);
-    let past = own.filter(|outage| !(is_down && outage.state == OutageState::Recovered));
-    let after = past.and_then(|outage| aftermath(&about, outage, now));
+    let after = own.and_then(|outage| match outage.state {
+        OutageState::Recovered if is_down => Some(has_ended(&about, outage, now)),
+        _ => aftermath(&about, outage, now),
+    });
     // The status of the probe describes the incident only while that is about its current runs.
     let is_current = own.is_some() && after.is_none();
     let health = view.probe.as_ref().filter(|_| is_current).map(|probe| probe.status.health());
