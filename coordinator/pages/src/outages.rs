@@ -38,9 +38,10 @@ pub(crate) fn lasted(outage: &Outage, now: Now<'_>) -> String {
         _ if has_no_length(outage) => for_how_long(outage, now),
         OutageState::Failing => outage
             .describe_length(&format!("{} so far", between(outage.started_at, outage.ended_at))),
-        OutageState::Unknown if outage.recovered_at.is_some() => length(outage),
-        OutageState::Unknown | OutageState::Other(_) => format!("at least {}", length(outage)),
-        OutageState::Recovered | OutageState::Ended => length(outage),
+        OutageState::Recovered
+        | OutageState::Ended
+        | OutageState::Unknown
+        | OutageState::Other(_) => length(outage),
     }
 }
 
@@ -79,9 +80,9 @@ pub(crate) fn aftermath(subject: &str, outage: &Outage, now: Now<'_>) -> Option<
             "{subject} recovered at {end}, after failing for {length}, but its state is not known \
              now."
         )),
-        OutageState::Unknown => Some(format!(
-            "{subject} failed for {length} until {end}, and its state is not known since."
-        )),
+        OutageState::Unknown => {
+            Some(format!("{subject} failed for {length}, and its state is not known since {end}."))
+        }
         OutageState::Ended => Some(has_ended(subject, outage, now)),
     }
 }

@@ -103,7 +103,11 @@ impl Outage {
 
     /// Qualifies `span`, the time from `started_at` to `ended_at`: `at least 6 min, on and off`.
     pub fn describe_length(&self, span: &str) -> String {
-        let least = if self.end_unseen { "at least " } else { "" };
+        let may_be_longer = match self.state {
+            OutageState::Failing | OutageState::Recovered | OutageState::Ended => self.end_unseen,
+            OutageState::Unknown | OutageState::Other(_) => self.recovered_at.is_none(),
+        };
+        let least = if may_be_longer { "at least " } else { "" };
         let pauses = if self.relapses > 0 { ", on and off" } else { "" };
         format!("{least}{span}{pauses}")
     }

@@ -124,7 +124,7 @@ fn period(outage: &Outage) -> String {
             format!("from {start}, {length}; newer data is missing")
         }
         OutageState::Unknown | OutageState::Other(_) => {
-            format!("since {start}, at least {length}; newer data is missing")
+            format!("since {start}, {length}; newer data is missing")
         }
     }
 }

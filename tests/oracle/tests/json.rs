@@ -129,7 +129,8 @@ impl Reader<'_> {
         // The field leaves the pauses out.
         let mut length = length(&fields["seconds"]).filter(|_| !has_pauses);
         let end = time(&fields["endedAt"]);
-        if fields["endUnseen"] == true {
+        let may_go_on = fields["state"] == "unknown" && fields["recoveredAt"].is_null();
+        if fields["endUnseen"] == true || may_go_on {
             length = Some(Between(length.map_or(0, |least| least.0), DAY_US));
         }
         let outage = Outage { start: Some(start), end, length, has_pauses, listed: None };

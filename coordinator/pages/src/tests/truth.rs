@@ -89,7 +89,8 @@ fn outage_has_one_length_which_does_not_follow_the_clock() {
 #[test]
 fn outage_without_runs_is_neither_failing_nor_over() {
     let all = pages("unknown", "unknown");
-    let expected = "checkout failed for 2 min 35 s until 03:06, and its state is not known since.";
+    let expected =
+        "checkout failed for at least 2 min 35 s, and its state is not known since 03:06.";
     assert_eq!(head(&all[0].1)[2], expected);
     assert_eq!(head(&all[1].1)[2], expected);
     assert!(words(&all[2].1).contains("at least 2 min 35 s"), "{}", all[2].1);
