@@ -1,6 +1,7 @@
 //! Push checks: which reports and which silences become which runs.
 
 use probity_core::account::AccountView;
+use probity_core::alerting::outage::{self, Status};
 use probity_core::alerting::words::{self, FactKind};
 use probity_core::{push, slo};
 use probity_proto::v1::command::Op;
@@ -289,6 +290,29 @@ fn silence_is_bad_again_one_period_after_an_outage_of_the_cluster() {
     world.pass(2 * S);
 
     assert_eq!((runs(&world).as_str(), pages(&world)), ("1 good, 1 job_silent", 1));
+}
+
+#[test]
+fn outage_is_of_unknown_length_while_a_report_may_have_been_lost() {
+    let mut world = world(1, every_minute());
+    let outages = |world: &World| {
+        let episode = world.state.episodes.iter().next().expect("an episode");
+        [outage::of(&world.state, episode), outage::of_check(&world.state, JOB)]
+            .map(|outage| outage.map(|o| (o.status, o.length_us() as i64 / S)))
+    };
+    world.pass(81 * S);
+    for _ in 0..690 {
+        world.pass(S / 10);
+        assert_eq!(outages(&world).map(|o| o.map(|o| o.0)), [Some(Status::Failing); 2]);
+    }
+
+    lose_leader(&mut world, 100);
+    assert_eq!(outages(&world), [Some((Status::Unknown, 60)); 2]);
+    world.pass(79 * S);
+    assert_eq!((outages(&world), pages(&world)), ([Some((Status::Unknown, 60)); 2], 1));
+
+    world.pass(2 * S);
+    assert_eq!(outages(&world), [Some((Status::Failing, 250)); 2]);
 }
 
 #[test]

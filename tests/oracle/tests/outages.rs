@@ -68,20 +68,6 @@ impl<'a> Outages<'a> {
         })
     }
 
-    /// A job gets a whole interval after such a restart. Until its silence counts again, its outage
-    /// ends with the last report that was missed before the stop.
-    fn paused_silences(&self) -> Vec<Between> {
-        let time_of = |act| self.truth.past_acts().find(|(_, own)| *own == act).map(|(us, _)| us);
-        let times = time_of(Act::StopCoordinator).zip(time_of(Act::StartCoordinator));
-        let Some((stop_us, start_us)) = times else { return Vec::new() };
-        let jobs = self.lanes.iter().filter(|lane| {
-            self.truth.history.probes[lane.probe].is_job()
-                && self.truth.now_us <= start_us + 2 * lane.interval_us
-        });
-        let missed = jobs.filter_map(|lane| lane.between(0, stop_us).last().filter(|r| r.is_bad));
-        missed.map(|run| Between::exactly(run.at_us)).collect()
-    }
-
     fn ends(&self) -> impl Iterator<Item = Between> {
         let last = self.streaks.iter().filter(|(lane, own)| {
             !self.solid.iter().any(|(other, solid)| {
@@ -108,7 +94,6 @@ impl<'a> Outages<'a> {
             }
         };
         starts.extend(self.resumed_silences());
-        ends.extend(self.paused_silences());
         starts.retain(|at_us| self.is_near(outage.start, Between::exactly(*at_us)));
         // With "at least", the stated end is only that of the results.
         let is_open = outage.length.is_some_and(|length| length.1 == DAY_US);
@@ -189,7 +174,6 @@ impl<'a> Outages<'a> {
                 .any(|(lane, streak)| streak.until_us >= self.truth.now_us - 2 * lane.interval_us);
             let latest_us = self.streaks.iter().map(|(_, streak)| streak.last_us).max();
             let end_us = if is_recent { last_us } else { latest_us.unwrap_or(0) };
-            let end_us = self.paused_silences().iter().fold(end_us, |us, end| us.min(end.0));
             self.has_onset(Between(end_us - self.slack_us - length.1, self.truth.now_us - length.0))
         })
     }

@@ -9,6 +9,8 @@ use crate::bounds::PLANNED_MAX;
 const EARLY_US: i64 = 5 * 1_000_000;
 /// If a report may have been lost, the next one is awaited too, unless the job runs more rarely.
 const AWAITED_PERIOD_MAX_US: i64 = 15 * 60 * 1_000_000;
+/// Deadlines are rounded up to this, so that the table is searched at most once in this time.
+pub(crate) const DEADLINE_STEP_US: u64 = 250_000;
 /// Limit for the starts without a result. Beyond it, a start replaces the newest one.
 const STARTS_MAX: usize = 32;
 
@@ -27,9 +29,20 @@ pub fn expected_us(record: &PushRecord) -> Option<i64> {
 
 /// Returns when the silence of the job becomes a run.
 pub fn deadline_us(record: &PushRecord) -> Option<i64> {
+    Some(usual_deadline_us(record)?.max(record.extended_until_us))
+}
+
+/// Returns the deadline without the extra wait for a report that may have been lost.
+fn usual_deadline_us(record: &PushRecord) -> Option<i64> {
     let started_us = Some(record.started_us).filter(|at| *at != 0);
     let waits_since_us = expected_us(record).into_iter().chain(started_us).min()?;
-    Some(waits_since_us.saturating_add(every_and_grace_us(record).1).max(record.extended_until_us))
+    Some(waits_since_us.saturating_add(every_and_grace_us(record).1))
+}
+
+/// Whether a deadline has passed without becoming a run, because the report may have been lost.
+/// Nobody knows then whether the job works.
+pub(crate) fn is_result_missing(record: &PushRecord, now: i64) -> bool {
+    usual_deadline_us(record).is_some_and(|at| at.saturating_add_unsigned(DEADLINE_STEP_US) < now)
 }
 
 /// Extends the wait for a report that may have been lost before `back_us`. Each wait is extended

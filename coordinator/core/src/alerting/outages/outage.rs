@@ -21,7 +21,7 @@ use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::alerts::regional;
 use crate::alerting::{AlertSource, HasSource};
 use crate::checks::zones::record;
-use crate::checks::{self, prober_state, verdict};
+use crate::checks::{self, job_schedule, prober_state, verdict};
 use crate::history::recorded::{self, Failing, Recorded};
 use crate::history::{self, REACH_US};
 use crate::slo::bad_runs;
@@ -248,6 +248,12 @@ fn unrecovered_zones(
     zones
 }
 
+/// Whether a check is that of a job whose last report may have been lost.
+fn lacks_report(state: &State, check: &str) -> bool {
+    let job = state.push_checks.get(check);
+    job.is_some_and(|job| job_schedule::is_result_missing(job, state.now()))
+}
+
 /// `failing` has the checks whose latest period goes on.
 fn decide_status(
     state: &State,
@@ -258,9 +264,11 @@ fn decide_status(
     if !episode.is_ongoing() {
         return;
     }
-    let (unknown, known): (Vec<_>, Vec<_>) =
-        subjects::outages_of(state, episode).partition(|o| ending::lacks_results(state, o));
     let check_of = |outage: &&OutageRecord| subjects::check(state, subjects::of(outage));
+    let (unknown, known): (Vec<_>, Vec<_>) = subjects::outages_of(state, episode).partition(|o| {
+        ending::lacks_results(state, o)
+            || check_of(o).is_some_and(|check| lacks_report(state, &check.check))
+    });
     let is_current = |check: &String| {
         state.checks.holds(check) && unknown.iter().filter_map(check_of).all(|c| c.check != *check)
     };
@@ -312,8 +320,10 @@ pub fn of_down(state: &State, name: &str) -> Option<Story> {
         ..BadRuns::default()
     };
     let timeout_us = check.spec.as_ref().map_or(0, CheckSpec::longest_us);
-    let is_stale =
-        checks::push_spec(check).is_none() && bad_runs::is_stale(&latest, timeout_us, state.now());
+    let is_stale = match checks::push_spec(check) {
+        Some(_) => lacks_report(state, name),
+        None => bad_runs::is_stale(&latest, timeout_us, state.now()),
+    };
     let mut story = Story::default();
     if recorded.complete_from_us <= start_us && recorded.timeline.fails_near(down_us) {
         let timeline = recorded.timeline.since(start_us);

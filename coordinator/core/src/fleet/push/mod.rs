@@ -13,6 +13,7 @@ use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::*;
 
 use super::closing;
+use crate::checks::job_schedule::DEADLINE_STEP_US;
 pub use crate::checks::job_schedule::{deadline_us, expected_us, unplanned_after_us};
 pub use crate::checks::push_spec as spec_of;
 use crate::checks::{job_schedule as schedule, votes};
@@ -27,8 +28,6 @@ pub const REPORT_WAITS_US: i64 = 8 * 1_000_000;
 const PULSE_US: i64 = 2 * 1_000_000;
 /// How long deadlines wait after an election, for the reports that waited for the leader.
 const CATCH_UP_US: i64 = 5 * 1_000_000;
-/// Deadlines are rounded up to this, so that the table is searched at most once in this time.
-const DEADLINE_STEP_US: u64 = 250_000;
 /// The smallest cluster that accepts reports while one of its members is down.
 const REDUNDANT_MEMBERS_MIN: usize = 3;
 /// Maximum number of deadlines that one command turns into runs.
