@@ -70,15 +70,9 @@ impl View<'_> {
         self.lanes.iter().filter(|lane| !lane.is_removed)
     }
 
-    /// Whether one of the last two runs was bad, now or an interval ago. After an edit, the good
-    /// runs count anew, so the time of the edit stands for the present for two intervals.
+    /// Whether one of the last two runs was bad, now or an interval ago.
     fn has_just_failed(&self, lane: &Lane<'_>) -> bool {
-        let now_us = self.truth.now_us;
-        let edit = self.truth.past_acts().find(|(at_us, act)| {
-            *act == Act::Edit { probe: lane.probe } && *at_us > now_us - 2 * lane.interval_us
-        });
-        let at_us = edit.map_or(now_us, |(at_us, _)| at_us);
-        !lane.is_removed && lane.latest(at_us, 2).iter().any(|run| run.is_bad)
+        !lane.is_removed && lane.latest(self.truth.now_us, 2).iter().any(|run| run.is_bad)
     }
 
     /// Also true between scattered errors, and for some runs after the last one.

@@ -8,7 +8,7 @@ use probity_core::alerting::dependents;
 use probity_core::alerting::open::{self, OpenAlert};
 use probity_core::alerting::outage::{self, Outage, Status};
 use probity_core::checks::prober_state;
-use probity_core::{State, assign, maintenance, pair_key, pair_prefix, resource_key};
+use probity_core::{State, assign, history, maintenance, pair_key, pair_prefix, resource_key};
 use probity_proto::ResourceKind;
 use probity_proto::reason::Class;
 use probity_proto::v1::*;
@@ -65,6 +65,12 @@ impl Assessor {
             return HealthState::Paused;
         }
         match kept_verdict(state, check) {
+            // The votes count anew after an edit, but the alerts know all runs.
+            Verdict::Down
+                if check.verdict() != Verdict::Down && history::works_again(state, check) =>
+            {
+                self.worst_alert(state, check).map_or(HealthState::Down, |alert| alert.state)
+            }
             Verdict::Down => HealthState::Down,
             Verdict::Unknown => self.without_verdict(state, check),
             Verdict::Up

@@ -237,6 +237,25 @@ fn edited_probe_stays_down_until_its_next_verdict() {
 }
 
 #[test]
+fn edited_probe_follows_its_alert_once_its_runs_are_good() {
+    for (before, after, wanted) in [
+        (".", "", HealthState::Recovering),
+        ("", ".", HealthState::Recovering),
+        (".", ".", HealthState::Recovering),
+        (".", "x", HealthState::Down),
+    ] {
+        let mut lab = Lab::new(&["ams", "fra"], &[""]);
+        lab.run(&format!("....xxxxxx{before}"), "");
+        let Some(Spec::Probe(spec)) = lab.probe.spec.clone() else { panic!("a probe") };
+
+        lab.put(resource("Probe", Spec::Probe(ProbeSpec { timeout_us: 2_000_000, ..spec })));
+        lab.run(after, "");
+
+        assert_eq!(lab.health().state, wanted, "{before:?}, {after:?}: {}", lab.explain());
+    }
+}
+
+#[test]
 fn window_that_suppresses_notifications_takes_the_place_of_down() {
     let mut lab = Lab::new(&["ams", "fra"], &[""]);
     let spec = MaintenanceSpec {

@@ -161,6 +161,12 @@ pub fn last_bad_us(state: &State, check: &str) -> Option<i64> {
     bad.map(|streak| streak.last_us).max()
 }
 
+/// Whether good runs have followed the latest failure of a check, wherever it has failed.
+pub fn works_again(state: &State, check: &CheckRecord) -> bool {
+    let recorded = read(state, &check.check, &(0..i64::MAX), Failing::Bad, check.interval_us);
+    recorded.timeline.periods().last().is_some_and(|period| period.good_us.is_some())
+}
+
 /// A time at which a check that is down had begun to fail, according to its votes.
 pub(crate) fn down_since_us(check: &CheckRecord) -> Option<i64> {
     let since_us =
