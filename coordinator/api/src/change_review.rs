@@ -19,7 +19,6 @@ use probity_proto::{ResourceKind, times, zone};
 pub use fields::first_changed_field;
 use fields::{ChangedField, Unverified};
 
-const PAGES_NOBODY: &str = "would no longer page anyone";
 const ROWS_MAX: usize = 200;
 const SUBJECTS_MAX: usize = 20;
 const NAMED_MAX: usize = 3;
@@ -79,19 +78,18 @@ fn failures(findings: &Findings, namespace: &str) -> Vec<String> {
                 "{jobs} would share the token {secret}, so only one can report: give each its own."
             )
         }));
-    let mut losses: BTreeMap<String, BTreeSet<&Subject>> = BTreeMap::new();
+    let mut losses: BTreeMap<(bool, String), BTreeSet<&Subject>> = BTreeMap::new();
     for (found, subjects) in &findings.differences {
         if let Some(loss) = found.failure() {
-            losses.entry(effect(loss, found)).or_default().extend(subjects.iter());
+            let key = (pages_nobody(loss, found), effect(loss, found));
+            losses.entry(key).or_default().extend(subjects.iter());
         }
     }
     let mut losses = Vec::from_iter(losses);
-    losses.sort_by_key(|(effect, _)| (!effect.starts_with(PAGES_NOBODY), effect.len()));
-    failures.extend(
-        losses.into_iter().take(NAMED_MAX).map(|(effect, subjects)| {
-            format!("{} {effect}.", names(subjects.into_iter(), namespace))
-        }),
-    );
+    losses.sort_by_key(|((pages_nobody, effect), _)| (!pages_nobody, effect.len()));
+    failures.extend(losses.into_iter().take(NAMED_MAX).map(|((_, effect), subjects)| {
+        format!("{} {effect}.", names(subjects.into_iter(), namespace))
+    }));
     failures
 }
 
@@ -116,11 +114,13 @@ fn only_warns(found: &Difference) -> bool {
     found.loss.is_some() && found.accepted.is_none() && found.way.only_warns()
 }
 
+fn pages_nobody(loss: Loss, found: &Difference) -> bool {
+    matches!(loss, Loss::Lost) && found.after.notified.iter().all(|notified| notified.is_ticket)
+}
+
 fn effect(loss: Loss, found: &Difference) -> String {
     let effect = match loss {
-        Loss::Lost if found.after.notified.iter().all(|notified| notified.is_ticket) => {
-            PAGES_NOBODY
-        }
+        Loss::Lost if pages_nobody(loss, found) => "would no longer page anyone",
         Loss::Lost => "would no longer page all of today's receivers",
         Loss::Doubtful => "would no longer be sure to page",
         Loss::Late => "would page too late",
