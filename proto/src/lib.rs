@@ -40,9 +40,11 @@ pub mod secret_uses;
 pub mod severity;
 pub mod shortfall;
 pub mod slots;
+pub mod suggested;
 pub mod text;
 pub mod times;
 pub mod units;
+pub mod verdict_line;
 pub mod zone;
 
 pub use resource_kind::{API_VERSION, OPENSLO_VERSION, ResourceKind};

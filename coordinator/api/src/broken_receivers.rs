@@ -7,7 +7,8 @@ use probity_core::alerting::reach::{Answers, ReceiverReach};
 use probity_core::alerting::undelivered::is_listed;
 use probity_core::{State, resource_key};
 use probity_proto::ResourceKind;
-use probity_proto::receiver_kind::UNCONFIRMED;
+use probity_proto::receiver_kind::unconfirmed_answer;
+use probity_proto::suggested;
 use probity_proto::v1::{MemberRecord, OutboxRecord, Resource};
 
 use crate::scope::Scope;
@@ -43,7 +44,7 @@ impl BrokenReceivers {
         if is_listed(state, row) {
             rows.undelivered += 1;
             rows.error.get_or_insert_with(|| row.last_error.clone());
-        } else if row.next_attempt_at_us != 0 && !row.last_error.starts_with(UNCONFIRMED) {
+        } else if row.next_attempt_at_us != 0 && unconfirmed_answer(&row.last_error).is_none() {
             rows.partial_error.get_or_insert_with(|| row.last_error.clone());
         }
     }
@@ -71,9 +72,9 @@ impl BrokenReceivers {
                     format!("; {n} notifications not delivered: see `probity get undelivered -A`")
                 }
             };
+            let test = suggested::test_receiver(name, namespace);
             Some(format!(
-                "receiver {namespace}/{name} {problem}{waiting}; correct it, then `probity \
-                 receiver test {name} -n {namespace}`"
+                "receiver {namespace}/{name} {problem}{waiting}; correct it, then `{test}`"
             ))
         };
         let visible = self.suspects.iter().filter(|((namespace, _), _)| scope.may_read(namespace));
@@ -87,7 +88,8 @@ impl BrokenReceivers {
             let answer = self.answers.get(namespace, name)?.unconfirmed.as_ref()?;
             Some(format!(
                 "the last message to receiver {namespace}/{name} is unconfirmed: {answer}; check \
-                 its URL, then `probity receiver test {name} -n {namespace}`"
+                 its URL, then `{}`",
+                suggested::test_receiver(name, namespace)
             ))
         };
         let visible = self.suspects.keys().filter(|(namespace, _)| scope.may_read(namespace));

@@ -17,7 +17,7 @@ use probity_core::bounds::UNUSABLE_RECEIVERS_MAX;
 use probity_error::Error;
 use probity_otel::work::WORK;
 use probity_proto::ResourceKind;
-use probity_proto::receiver_kind::UNCONFIRMED;
+use probity_proto::receiver_kind::unconfirmed_remark;
 use probity_proto::secret_uses::SecretUses;
 use probity_proto::v1::receiver_spec::Receiver;
 use probity_proto::v1::resource::Spec;
@@ -329,7 +329,7 @@ async fn read_answer(
     let text = http_endpoint::quote(response.status(), &body);
     let partial_error = match answers.read(status, &String::from_utf8_lossy(&body)) {
         Meaning::Confirmed => None,
-        Meaning::Unconfirmed => Some(format!("{UNCONFIRMED}{text}")),
+        Meaning::Unconfirmed => Some(unconfirmed_remark(&text)),
         // Teams reports its rate limit in the body.
         Meaning::Refused if text.contains("HTTP error 429") => {
             return Err(Failure { status: 429, ..Failure::not_taken(text) });

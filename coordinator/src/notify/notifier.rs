@@ -11,7 +11,7 @@ use probity_coordinator_node::{Live, Node};
 use probity_core::State;
 use probity_core::alerting::{outbox, senders};
 use probity_otel::Otel;
-use probity_proto::receiver_kind::UNCONFIRMED;
+use probity_proto::receiver_kind::unconfirmed_answer;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use probity_rpc::redact::Redactor;
@@ -362,7 +362,7 @@ fn log_outcome(done: &[EffectDone]) {
             given_up,
             "could not deliver a notification"
         );
-    } else if error.starts_with(UNCONFIRMED) {
+    } else if unconfirmed_answer(error).is_some() {
         tracing::warn!(receiver, episode, alerts, error, "a chat did not confirm a notification");
     } else if !error.is_empty() {
         tracing::warn!(

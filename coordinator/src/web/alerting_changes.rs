@@ -6,7 +6,7 @@ use probity_api::{
     Changed, MaintenanceCancellation, MaintenanceEnd, MaintenanceStart, ReceiverAddition,
     ReceiverRemoval, ReceiverTest, SilenceEnd,
 };
-use probity_proto::receiver_kind::UNCONFIRMED;
+use probity_proto::receiver_kind::unconfirmed_answer;
 use probity_rpc::client::request_id;
 use probity_rpc::v1::operator_server::Operator;
 use probity_rpc::v1::*;
@@ -174,7 +174,7 @@ impl Change for ReceiverTest {
                 format!("The test message was delivered to {name}. Check that it has arrived.");
             return Ok(Changed { message: Some(message), ..Changed::default() });
         }
-        let (how, error) = match error.strip_prefix(UNCONFIRMED) {
+        let (how, error) = match unconfirmed_answer(&error) {
             Some(answer) => ("did not confirm", answer),
             None if accepted => ("only partly accepted", error.as_str()),
             None => ("did not accept", error.as_str()),

@@ -7,6 +7,8 @@ use std::collections::BTreeSet;
 
 use probity_proto::footprint::needs_traffic;
 use probity_proto::times::{between, measured};
+use probity_proto::v1::Verdict;
+use probity_proto::verdict_line::VerdictLine;
 
 use crate::game_day_results::{GameDayOutage, Measured, MeasuredKind, OutageDelay, RoleMove};
 use crate::game_days::{Fault, GameDay, GameDayResult, HappeningKind};
@@ -130,8 +132,8 @@ impl GameDay {
 
     /// Whether `verdict: up` has accepted the failures of a step as isolated. They are a caveat.
     fn has_stayed_up(&self, outage: &GameDayOutage) -> bool {
-        self.verdict_lines(outage)
-            .any(|m| m.ok && m.limit.is_none() && m.what.ends_with(" stays up"))
+        let stays_up = VerdictLine::Stays(Verdict::Up).what(&outage.probe);
+        self.verdict_lines(outage).any(|m| m.ok && m.limit.is_none() && m.what == stays_up)
     }
 
     fn verdict_lines(&self, outage: &GameDayOutage) -> impl Iterator<Item = &Measured> {

@@ -149,7 +149,10 @@ impl Demo {
 
 /// Whether a note of `apply` asks for a test of the demo's receiver, which this process serves.
 pub(super) fn asks_for_pager_test(note: &str) -> bool {
-    note.contains("receiver test demo-pager -n default`")
+    note.contains(&format!(
+        "`{}`",
+        probity_proto::suggested::test_receiver("demo-pager", "default")
+    ))
 }
 
 /// A webhook receiver that prints each notification.

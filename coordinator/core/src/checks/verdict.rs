@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 pub use probity_evaluator::{Explanation, Unit};
 use probity_proto::v1::*;
+use probity_proto::verdict_line::word;
 
 pub(crate) use super::electorate::{
     counting, deciding, effective_vote, is_trusted, is_witness, probers_down,
@@ -58,7 +59,7 @@ pub(crate) fn update(state: &mut State, check: &str, seen_at_us: i64, clock_erro
         record.verdict_seen_at_us = seen_at_us;
         record.verdict_clock_error_us = clock_error_us;
     }
-    let mut message = format!("{check}: {} -> {}", verdict_label(old), verdict_label(new));
+    let mut message = format!("{check}: {} -> {}", word(old), word(new));
     if state.checks.get(check).and_then(super::push_spec).is_none() {
         message += &format!(" ({down} of {probers} probers say down)");
     }
@@ -87,15 +88,6 @@ pub(crate) fn is_undecided(state: &State, check: &str) -> bool {
             && voter.is_some_and(|v| v.voice() == Verdict::Unknown && v.missed_streak == 0)
     };
     deciding(state, check).next().is_some() && deciding(state, check).all(alternates)
-}
-
-/// A verdict as a word for people.
-pub(crate) fn verdict_label(verdict: Verdict) -> &'static str {
-    match verdict {
-        Verdict::Up => "up",
-        Verdict::Down => "down",
-        Verdict::Unknown => "unknown",
-    }
 }
 
 /// A problem with a check. The kinds are separate because different people fix them: the owner of

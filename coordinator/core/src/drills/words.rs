@@ -2,6 +2,7 @@
 //! changes this.
 
 use probity_proto::drill_mode::{self, SLOW_US};
+use probity_proto::suggested;
 use probity_proto::units::{SECOND_US, format_duration};
 use probity_proto::v1::check_kind::Kind;
 use probity_proto::v1::drill_doubt::Cause;
@@ -163,7 +164,7 @@ fn broken_receiver(namespace: &str, finding: &DrillFinding) -> (String, Option<F
         |notified: &&DrillTold| matches!(notified.status(), Status::Broken | Status::Missing);
     let notified = finding.told.iter().find(is_broken).cloned().unwrap_or_default();
     let name = &notified.receiver;
-    let test = format!("probity receiver test {name} -n {namespace}");
+    let test = suggested::test_receiver(name, namespace);
     if notified.status() == Status::Missing {
         return (
             format!("receiver {name} does not exist"),

@@ -80,9 +80,9 @@ fn show(progress: &mut Progress, drills: &[Object<Drill>]) {
 
 /// A team that has only kubectl tests a receiver with an annotation.
 fn for_kubectl(command: &str) -> String {
-    match command.strip_prefix("probity receiver test ") {
-        Some(receiver) => {
-            format!("kubectl annotate --overwrite pbreceiver {receiver} {TEST}=$RANDOM")
+    match probity_proto::suggested::tested_receiver(command) {
+        Some((name, namespace)) => {
+            format!("kubectl annotate --overwrite pbreceiver {name} -n {namespace} {TEST}=$RANDOM")
         }
         None => command.to_owned(),
     }

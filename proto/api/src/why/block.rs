@@ -1,6 +1,7 @@
 //! Collects the steps of the explanation from a probe and its alerts.
 
 use probity_proto::reason::Class;
+use probity_proto::suggested::described_probe;
 
 use super::alert::{AlertStep, find_condition};
 use crate::alerts::AlertState;
@@ -64,9 +65,10 @@ impl Why {
             AlertState::Inactive => 3,
         });
         // The user is already reading the output of this command.
-        let own_command = format!("`probity describe probe {name} ");
         for words in why.alerts.iter_mut().filter_map(|alert| alert.explanation.as_mut()) {
-            words.next_step.take_if(|step| step.starts_with(&own_command));
+            words
+                .next_step
+                .take_if(|step| described_probe(step).is_some_and(|probe| probe == name));
         }
         why.with_probe(probe, target)
     }

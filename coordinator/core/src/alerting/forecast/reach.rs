@@ -10,7 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use probity_proto::ResourceKind;
-use probity_proto::receiver_kind::UNCONFIRMED;
+use probity_proto::receiver_kind::unconfirmed_answer;
+use probity_proto::suggested;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use probity_proto::{key, severity};
@@ -63,7 +64,7 @@ impl Answers {
         }
         // A delivery also has an error if only some replicas of an Alertmanager accepted it.
         let failed = row.attempts > 0 || row.delivered_revision == 0;
-        let is_unconfirmed = row.last_error.starts_with(UNCONFIRMED);
+        let is_unconfirmed = unconfirmed_answer(&row.last_error).is_some();
         let error = if failed || is_unconfirmed { &row.last_error } else { "" };
         self.keep_newest(
             path_key([&row.namespace, &row.receiver]),
@@ -93,7 +94,7 @@ impl Answers {
     fn keep_newest(&mut self, receiver: Key, at_us: i64, status: u32, error: &str) {
         let newest = self.0.entry(receiver).or_default();
         if newest.at_us <= at_us {
-            let unconfirmed = error.strip_prefix(UNCONFIRMED).map(str::to_owned);
+            let unconfirmed = unconfirmed_answer(error).map(str::to_owned);
             let error = if unconfirmed.is_some() { "" } else { error };
             *newest = Answer { at_us, status, error: error.to_owned(), unconfirmed };
         }
@@ -244,7 +245,7 @@ fn blind_probe(state: &State, probe: &Resource) -> Option<Obstacle> {
     let first = votes.next()??;
     votes.all(|vote| vote.is_some()).then(|| Obstacle {
         reason: format!("each run of the probe is missed ({})", first.last_reason().label()),
-        fix: format!("`probity describe probe {name} -n {namespace}` shows why"),
+        fix: format!("`{}` shows why", suggested::describe_probe(name, namespace)),
     })
 }
 
@@ -325,7 +326,7 @@ fn no_working_receiver(namespace: &str, receivers: &[ReceiverReach]) -> Option<O
             };
             (
                 format!("receiver {name} {verb}: {error}"),
-                format!("correct it, then `probity receiver test {name} -n {namespace}`"),
+                format!("correct it, then `{}`", suggested::test_receiver(name, namespace)),
             )
         }
         _ => (
@@ -432,10 +433,8 @@ fn severities<'a>(after: &After<'a>, namespace: &str) -> impl Iterator<Item = &'
 pub fn untested_receiver(resource: &Resource, answers: &Answers) -> Option<String> {
     let (name, namespace) = (&resource.name, &resource.namespace);
     (resource.kind == ResourceKind::Receiver && answers.get(namespace, name).is_none()).then(|| {
-        format!(
-            "receiver {name} was never notified: `probity receiver test {name} -n {namespace}` \
-             shows whether it works"
-        )
+        let test = suggested::test_receiver(name, namespace);
+        format!("receiver {name} was never notified: `{test}` shows whether it works")
     })
 }
 

@@ -8,7 +8,7 @@
 //! people get only the newest state of that alert, not one message for each firing.
 
 use probity_proto::ResourceKind;
-use probity_proto::receiver_kind::UNCONFIRMED;
+use probity_proto::receiver_kind::unconfirmed_answer;
 use probity_proto::v1::*;
 
 use super::deleted_receivers;
@@ -124,5 +124,5 @@ pub(crate) fn replace_earlier(state: &mut State, key: &str) {
 
 /// Whether a chat has taken the message without its usual answer, so that nobody may have seen it.
 pub(crate) fn is_unconfirmed(row: &OutboxRecord) -> bool {
-    row.last_error.starts_with(UNCONFIRMED)
+    unconfirmed_answer(&row.last_error).is_some()
 }

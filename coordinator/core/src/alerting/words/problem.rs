@@ -3,11 +3,11 @@
 use probity_proto::check::CheckName;
 use probity_proto::text::printable;
 use probity_proto::times::{LocalTime, duration, exact};
-use probity_proto::units;
 use probity_proto::v1::alert_evidence::{
     Blind, Burn, Certificate, MemberSilent, PastOutage, Problem, Slow, StateDiffers, TargetsHeld,
 };
 use probity_proto::v1::*;
+use probity_proto::{suggested, units};
 
 use super::parts::{Parts, reasons};
 use super::{clock, copies, doubt, down, overload, warning, zones};
@@ -57,7 +57,7 @@ pub(super) fn describe(
     let (namespace, name) = (&episode.namespace, episode.source().label().1);
     let (subject, now) =
         (subject(episode), state.map_or(episode.fired_at_us, |s| s.calendar().date_us(s.now())));
-    let show_runs = format!("`probity describe probe {name} -n {namespace}` shows the runs");
+    let show_runs = format!("`{}` shows the runs", suggested::describe_probe(name, namespace));
     let observed = evidence.observed.clone().unwrap_or_default();
     let present = match &evidence.problem {
         Some(Problem::Down(_)) => {
@@ -268,7 +268,7 @@ fn burn(
     };
     let next_step = match probe.is_empty() {
         true => format!("`probity slo explain {} -n {namespace}` shows the numbers", episode.slo),
-        false => format!("`probity describe probe {probe} -n {namespace}` shows the failed runs"),
+        false => format!("`{}` shows the failed runs", suggested::describe_probe(probe, namespace)),
     };
     let doubt = state.and_then(|state| doubt::of(state, episode));
     let why = if doubt.is_some() && why.is_empty() { IMPOSSIBLE.to_owned() } else { why };
@@ -326,7 +326,7 @@ fn blind(namespace: &str, Blind { checks, examples, .. }: &Blind) -> Parts {
     }
     if examples.iter().any(|example| example.cause() != BlindCause::NoProber) {
         parts.next_step =
-            format!("`probity describe probe {first} -n {namespace}` shows its probers and runs");
+            format!("`{}` shows its probers and runs", suggested::describe_probe(first, namespace));
     }
     parts
 }

@@ -2,6 +2,7 @@
 
 use probity_proto::times::{between, exact, measured};
 use probity_proto::v1::*;
+use probity_proto::verdict_line::{VerdictLine, word};
 use probity_proto::zone;
 
 use crate::gameday::measure::tracks;
@@ -65,22 +66,26 @@ fn describe(m: &Measured) -> String {
             format!("{subject} had {errors}, counted as an outage of {time}{limit}{how}")
         }
         MeasuredKind::Verdict if note.contains(NOT_BACK) => format!("{subject} was {NOT_BACK}"),
-        MeasuredKind::Verdict if m.within_us > 0 => {
-            let verdict = m.what.split(' ').next().unwrap_or_default();
-            format!("{subject} was not {verdict} within {within}")
+        MeasuredKind::Verdict => describe_verdict(m),
+    }
+}
+
+fn describe_verdict(m: &Measured) -> String {
+    let Measured { subject, text, limit, .. } = m;
+    match VerdictLine::of(&m.what, subject) {
+        Some(VerdictLine::Reaches(verdict)) => {
+            format!("{subject} was not {} within {}", word(verdict), exact(m.within_us))
         }
-        MeasuredKind::Verdict if text.ends_with("errors") => {
-            format!("{subject} had {text} (limit {limit})")
-        }
-        MeasuredKind::Verdict if !m.failing_zones.is_empty() && m.what.ends_with(" stays up") => {
+        _ if text.ends_with(ERRORS) => format!("{subject} had {text} (limit {limit})"),
+        Some(VerdictLine::Stays(Verdict::Up)) if !m.failing_zones.is_empty() => {
             let zones = Vec::from_iter(m.failing_zones.iter().map(|name| zone::shown(name)));
             let noun = if zones.len() == 1 { "zone" } else { "zones" };
             format!("{subject} did not stay up in {noun} {}", zones.join(", "))
         }
-        // Such as "web stays up" and "web must survive".
-        MeasuredKind::Verdict => {
-            m.what.replace(" stays ", " did not stay ").replace(" must ", " did not ")
-        }
+        Some(VerdictLine::Stays(verdict)) => format!("{subject} did not stay {}", word(verdict)),
+        Some(VerdictLine::MustSurvive) => format!("{subject} did not survive"),
+        Some(VerdictLine::MustRecover) => format!("{subject} did not recover"),
+        Some(VerdictLine::ShareOfErrors | VerdictLine::IsExplored) | None => m.what.clone(),
     }
 }
 
@@ -94,6 +99,10 @@ fn describe_length(m: &Measured) -> String {
     }
 }
 
+// Released stores say only in these words how a line was missed.
+
+/// The end of the text of a line that has measured a share of errors.
+pub(in crate::gameday) const ERRORS: &str = "errors";
 /// The note of a line whose outage only the undo has ended.
 pub(in crate::gameday) const NOT_BACK: &str = "not back while the fault was active";
 /// The note of a recovery that could not be measured.

@@ -7,9 +7,9 @@
 use probity_proto::percent;
 use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
+use probity_proto::verdict_line::{VerdictLine, word};
 
 use super::judge;
-use crate::checks::verdict::verdict_label;
 use crate::gameday::measure::conditions::verdict_of_probe;
 use crate::state::State;
 use crate::state::facts::Moment;
@@ -96,8 +96,8 @@ pub(in crate::gameday) fn measure(
             Some(Expect::Verdict(e)) if e.within_us == 0 && e.recovers_within_us == 0 => {
                 let now = verdict_of_probe(state, &plan.namespace, &e.probe);
                 let broke = e.verdict() == Verdict::Up && p.fired_at_us != 0;
-                let what = format!("{} stays {}", e.probe, verdict_label(e.verdict()));
-                let text = if broke { "was down" } else { verdict_label(now) };
+                let what = VerdictLine::Stays(e.verdict()).what(&e.probe);
+                let text = if broke { "was down" } else { word(now) };
                 lines.push((4, Some(fact(what, !broke && now == e.verdict(), text))));
             }
             Some(Expect::Verdict(e)) => {

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::*;
+use probity_proto::verdict_line::VerdictLine;
 
 use crate::checks;
 use crate::gameday::clocks::Clock;
@@ -75,6 +76,10 @@ impl Case<'_> {
         line.position = self.clock.entries.start;
         line.measured.interval_us = self.interval_us();
         line
+    }
+
+    pub(super) fn verdict_line(&self, expectation: VerdictLine) -> Line {
+        self.line(MeasuredKind::Verdict, expectation.what(self.subject))
     }
 
     /// Whether each fault of the step had an effect, lasted for its time, and was undone.

@@ -3,6 +3,7 @@
 
 use probity_proto::footprint;
 use probity_proto::v1::*;
+use probity_proto::verdict_line::VerdictLine;
 
 use super::case::Line;
 use crate::gameday::measure::explore;
@@ -16,12 +17,12 @@ fn line(day: &GameDayRecord, plan: &GameDayPlan, impact: &Impact) -> Option<Line
     let step = plan.steps.get(impact.step as usize).filter(|step| !step.dependency.is_empty())?;
     let expected = footprint::explored(&plan.expect).find(|e| e.probe == *probe)?;
     let must_survive = expected.survives.contains(&step.name);
-    let what = match must_survive {
-        _ if impact.stuck => format!("{probe} must recover"),
-        true => format!("{probe} must survive"),
-        false => format!("{probe} is explored"),
+    let expectation = match must_survive {
+        _ if impact.stuck => VerdictLine::MustRecover,
+        true => VerdictLine::MustSurvive,
+        false => VerdictLine::IsExplored,
     };
-    let mut line = Line::new(MeasuredKind::Verdict, probe, what);
+    let mut line = Line::new(MeasuredKind::Verdict, probe, expectation.what(probe));
     line.measured.step.clone_from(&step.name);
     line.stands_alone = true;
     line.position = impact.step as usize;

@@ -11,6 +11,7 @@
 use std::collections::BTreeSet;
 
 use probity_proto::v1::*;
+use probity_proto::verdict_line::VerdictLine;
 
 use super::case::{Case, Line};
 use super::steady::{self, counts};
@@ -23,7 +24,7 @@ use crate::state::Rule;
 const AFTERMATH_US: i64 = 3_000_000;
 
 pub(super) fn line(case: &Case<'_>, errors_max_ppm: Option<u32>) -> Line {
-    let mut line = case.line(MeasuredKind::Verdict, format!("{} stays up", case.subject));
+    let mut line = case.verdict_line(VerdictLine::Stays(Verdict::Up));
     line.measured.limit.extend(errors_max_ppm.map(|ppm| steady::errors_text(ppm.into())));
     if case.was(Reading::Bad) {
         return line.judged(false, "was down", counts(case));

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 
 use probity_proto::units::format_duration;
 use probity_proto::v1::*;
+use probity_proto::verdict_line::VerdictLine;
 use probity_proto::{key, percent};
 
 use super::case::{Case, Line};
@@ -20,6 +21,7 @@ use crate::gameday::measure::pages;
 use crate::gameday::measure::step_runs::SHARE_RUNS_MIN;
 use crate::gameday::readings;
 use crate::gameday::readings::external;
+use crate::gameday::result::failure_words::ERRORS;
 use crate::slo;
 use crate::state::Rule;
 
@@ -55,7 +57,7 @@ pub(super) fn sample(case: &Case<'_>) -> String {
 
 /// Judges `maxErrors` beside `outageAtMost`.
 pub(super) fn errors(case: &Case<'_>, max_ppm: u32) -> Line {
-    let mut line = case.line(MeasuredKind::Verdict, "share of errors");
+    let mut line = case.verdict_line(VerdictLine::ShareOfErrors);
     line.measured.limit = errors_text(max_ppm.into());
     if let Some(doubt) = case.doubt() {
         return line.unknown(doubt);
@@ -101,7 +103,7 @@ pub(super) fn note_bad_runs(case: &Case<'_>, line: &mut Line) {
 }
 
 pub(super) fn errors_text(ppm: u64) -> String {
-    format!("{} errors", percent::exact(ppm))
+    format!("{} {ERRORS}", percent::exact(ppm))
 }
 
 /// One missed line for each unexpected page of the namespace since the first fault.
@@ -116,8 +118,7 @@ pub(super) fn unexpected_pages(day: &GameDayRecord) -> impl Iterator<Item = Line
 /// Judges a verdict other than "up" that has no time limit: the probe has it at the undo.
 pub(super) fn ends_as(case: &Case<'_>, verdict: Verdict) -> Line {
     let expected = readings::of_verdict(verdict);
-    let what = format!("{} stays {}", case.subject, readings::word(expected));
-    let line = case.line(MeasuredKind::Verdict, what);
+    let line = case.verdict_line(VerdictLine::Stays(verdict));
     let found = case.reading_at(case.clock.undone.at_us);
     match case.doubt().filter(|_| expected != Reading::Unknown) {
         Some(doubt) => line.unknown(doubt),

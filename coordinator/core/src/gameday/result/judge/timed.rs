@@ -5,6 +5,7 @@ use probity_proto::times::measured;
 use probity_proto::units::format_duration;
 use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
+use probity_proto::verdict_line::VerdictLine;
 
 use super::case::{Case, Line, MARGIN_US};
 use super::receivers::Receivers;
@@ -157,8 +158,7 @@ fn fails_over(case: &Case<'_>, line: Line, within_us: u64) -> Line {
 /// Measures how soon after the injection a probe has the expected verdict.
 fn reaches(case: &Case<'_>, e: &VerdictExpectation) -> Line {
     let reading = readings::of_verdict(e.verdict());
-    let what = format!("{} after injection", readings::word(reading));
-    let line = case.line(MeasuredKind::Verdict, what);
+    let line = case.verdict_line(VerdictLine::Reaches(e.verdict()));
     match reading {
         Reading::Unknown => time(case, line, case.clock.injected, case.first(reading), e.within_us),
         Reading::Good => fails_over(case, line, e.within_us),
