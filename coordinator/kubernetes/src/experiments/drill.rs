@@ -95,3 +95,21 @@ fn describe(probe: &str, mode: &DrilledMode) -> String {
     line.extend(mode.fix.iter().map(|fix| format!("; {}: {}", fix.action, for_kubectl(&fix.line))));
     line
 }
+
+#[cfg(test)]
+mod tests {
+    use probity_proto::suggested;
+
+    use super::*;
+
+    #[test]
+    fn only_the_test_of_a_receiver_becomes_a_command_of_kubectl() {
+        let describe = suggested::describe_probe("web", "shop");
+
+        assert_eq!(
+            for_kubectl(&suggested::test_receiver("chat", "shop")),
+            "kubectl annotate --overwrite pbreceiver chat -n shop probity.dev/test=$RANDOM"
+        );
+        assert_eq!(for_kubectl(&describe), describe);
+    }
+}
