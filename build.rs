@@ -6,6 +6,9 @@
 use std::path::Path;
 use std::process::Command;
 
+// These crates are dependencies only to pin their features: see Cargo.toml.
+use {libc as _, memchr as _, syn as _, syn2 as _};
+
 fn find_commit() -> Option<String> {
     // `cargo package` writes this file.
     if let Ok(origin) = std::fs::read_to_string(".cargo_vcs_info.json") {

@@ -221,7 +221,9 @@ async fn run_alert(api: &mut Api, command: AlertCommand, output: Output) -> Outc
         }
         AlertCommand::Silence(args) => on_call::silence_alert(api, args, format).await,
         AlertCommand::Silences => get::plain(api, Kind::Silence, format).await,
-        AlertCommand::Unsilence { ids } => silence::end(api, ids).await,
+        AlertCommand::Unsilence { ids } => {
+            silence::end(api, ids).await.map(|()| std::process::ExitCode::SUCCESS)
+        }
     }
 }
 

@@ -319,7 +319,7 @@ fn condition(f: ConditionFields, errors: &mut ValidationErrors) -> Condition {
         down_for_us: f.down_for,
         alert: f.alert,
         not_firing: !f.firing,
-        promql: Some(query).filter(|_| is_query),
+        promql: is_query.then_some(query),
     }
 }
 

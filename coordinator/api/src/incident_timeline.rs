@@ -62,7 +62,7 @@ pub(crate) fn of(state: &State, incident: &Incident<'_>) -> Vec<IncidentEvent> {
         for event in episode.timeline.iter().filter(is_within) {
             let entry = of_event(episode, event);
             // An alert that joins an escalated incident does not escalate it again.
-            let at = Some(entry.at).filter(|_| entry.kind != Kind::Escalated);
+            let at = (entry.kind != Kind::Escalated).then_some(entry.at);
             if entry.alert.is_some() || seen.insert((at, entry.text.clone())) {
                 entries.push(entry);
             }

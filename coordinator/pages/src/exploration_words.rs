@@ -153,7 +153,7 @@ pub fn undeclared(day: &GameDay) -> Vec<String> {
         let (need, its) = if hit.len() == 1 { ("needs", "its") } else { ("need", "their") };
         let probes = joined(hit.iter().map(|impact| &impact.probe));
         let text = format!("{probes} {need} {dependency}, and {its} dependsOn does not say so.");
-        Some(text).filter(|_| !hit.is_empty())
+        (!hit.is_empty()).then_some(text)
     };
     dependencies(day).into_iter().filter_map(sentence).collect()
 }

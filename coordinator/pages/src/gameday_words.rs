@@ -71,7 +71,7 @@ pub fn is_alike(one: &GameDay, other: &GameDay) -> bool {
             let mut params = step.params.clone();
             params.remove("pod");
             // The duration of `observe` can follow from the probe, whose changes must show.
-            let hold = Some(step.hold_seconds).filter(|_| step.fault != OBSERVED_KIND);
+            let hold = (step.fault != OBSERVED_KIND).then_some(step.hold_seconds);
             (step_name(step), step.fault.clone(), params, step.run.clone(), hold, step.hosts.len())
         };
         day.plan.steps.iter().chain(&day.plan.load).map(essence).collect()

@@ -244,7 +244,7 @@ mod tests {
             let close = CancellationToken::new();
             let part = limited(vec![7; bytes].into(), &close, Duration::from_millis(1), None);
             assert!(part.len() == bytes && part.iter().all(|byte| *byte == 7));
-            let held = Some(part).filter(|_| !taken);
+            let held = (!taken).then_some(part);
             tokio::time::sleep(Duration::from_millis(50)).await;
             assert_eq!(close.is_cancelled(), closed, "{bytes} bytes, taken: {taken}");
             drop(held);

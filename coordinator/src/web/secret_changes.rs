@@ -206,7 +206,7 @@ impl PushAddition {
     fn cron(&self) -> Option<&str> {
         let schedule = self.schedule.trim();
         let is_cron = schedule.starts_with('@') || schedule.split_whitespace().count() >= 5;
-        Some(schedule).filter(|_| is_cron)
+        is_cron.then_some(schedule)
     }
 
     fn definition(&self, secret: &str) -> String {

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::config::RunnerConfig;
 
 /// The npm packages that journeys need, with the versions that `probity runner install` takes.
+/// Only old versions of Node.js load undici, so it must be a version that they can run.
 pub(crate) const PACKAGES: [(&str, &str); 3] =
     [("@playwright/test", "1.66.1"), ("web-vitals", "6.2.3"), ("undici", "6.29.2")];
 pub(crate) const SYSTEM_DIR: &str = "/usr/local/lib/probity/playwright";

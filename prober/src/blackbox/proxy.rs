@@ -25,9 +25,7 @@ pub(super) fn choose(
 ) -> Result<Option<HttpProxy>, String> {
     let url = match &proxy.source {
         ProxySource::Url { url, no_proxy } if no_proxy.is_empty() => Some(url.clone()),
-        ProxySource::Url { url, no_proxy } => {
-            Some(url.clone()).filter(|_| !is_direct(no_proxy, to))
-        }
+        ProxySource::Url { url, no_proxy } => (!is_direct(no_proxy, to)).then(|| url.clone()),
         ProxySource::Environment => {
             variable(if to.is_secure { "HTTPS_PROXY" } else { "HTTP_PROXY" })
                 .filter(|_| !is_direct(&variable("NO_PROXY").unwrap_or_default(), to))

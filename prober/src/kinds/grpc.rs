@@ -353,7 +353,7 @@ fn encode_request(service: &str) -> Bytes {
 fn decode_status(body: &[u8]) -> Option<u64> {
     let (prefix, rest) = body.split_at_checked(PREFIX_BYTES)?;
     let length = u32::from_be_bytes([prefix[1], prefix[2], prefix[3], prefix[4]]) as usize;
-    let mut message = Some(rest).filter(|_| prefix[0] == 0 && rest.len() == length)?;
+    let mut message = (prefix[0] == 0 && rest.len() == length).then_some(rest)?;
     let mut status = 0;
     while !message.is_empty() {
         let key = varint(&mut message)?;

@@ -73,14 +73,14 @@ pub(crate) fn lines(Object { metadata, status, .. }: &Object<Silence>, incident:
     ]
 }
 
-pub(crate) async fn end(api: &mut Api, ids: Vec<String>) -> Outcome {
+pub(crate) async fn end(api: &mut Api, ids: Vec<String>) -> Result<(), Fail> {
     for id in ids {
         let request =
             EndSilenceRequest { request_id: request_id(), namespace: api.namespace.clone(), id };
         api.call(async |mut c| c.end_silence(request.clone()).await).await?;
         print_out!("silence {} ended: alerts that still fire notify their receivers", request.id);
     }
-    Ok(ExitCode::SUCCESS)
+    Ok(())
 }
 
 /// Returns the lines to print. They name the alerts of the same incident that change with `alert`.

@@ -103,7 +103,7 @@ async fn grow(
     let growth = Growth::plan(api, settings, args).await?;
     // All hosts are ready before the first one votes, because two members survive no loss.
     for address in growth.prepare_hosts(api).await? {
-        add(api, address, String::new(), false, format).await?;
+        let _success = add(api, address, String::new(), false, format).await?;
     }
     growth.finish(api).await
 }

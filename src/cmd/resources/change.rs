@@ -60,7 +60,8 @@ pub(crate) async fn diff(api: &mut Api, args: ChangeArgs, output: Output) -> Out
     }
     let differs: Vec<_> = reply.changes.iter().filter(|c| c.action != "unchanged").collect();
     if output == Output::Json {
-        report(&reply, output.format(), true)?;
+        // The exit code is decided below, for all formats.
+        let _ = report(&reply, output.format(), true)?;
     } else if output != Output::Markdown {
         for change in &differs {
             match &change.key {

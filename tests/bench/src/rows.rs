@@ -256,8 +256,8 @@ impl Prober {
     /// Keeps a stream to a coordinator open until the benchmark ends. When a stream ends, it tries
     /// the next coordinator.
     async fn serve(mut self, channels: &[tonic::transport::Channel], leader: usize, seen: &Shared) {
-        for attempt in leader.. {
-            if let Err(e) = self.stream(channels[attempt % channels.len()].clone(), seen).await {
+        for channel in channels.iter().cycle().skip(leader) {
+            if let Err(e) = self.stream(channel.clone(), seen).await {
                 let mut seen = seen.borrow_mut();
                 seen.streams_lost += 1;
                 if seen.streams_lost == 1 {

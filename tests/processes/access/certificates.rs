@@ -46,7 +46,8 @@ fn certificate_of_a_user_is_renewed_when_used() {
         "the certificate was renewed too early: {said:?}"
     );
     let said = wait_for("the renewal", || {
-        Some(ann.run(&["get", "probes", "-o", "json"])).filter(|_| serial(&dir) != first)
+        let run = ann.run(&["get", "probes", "-o", "json"]);
+        (serial(&dir) != first).then_some(run)
     });
     assert!(
         said.code == 0

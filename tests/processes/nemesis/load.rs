@@ -103,8 +103,8 @@ async fn keep_silent(port: SocketAddr) {
 }
 
 async fn read(first: usize, mut operator: Operator) {
-    for turn in first.. {
-        let request = ReadRequest { path: PATHS[turn % PATHS.len()].to_owned(), stale: false };
+    for path in PATHS.into_iter().cycle().skip(first) {
+        let request = ReadRequest { path: path.to_owned(), stale: false };
         let read = operator.read(async |mut c| c.read(request.clone()).await).await;
         tokio::time::sleep(Duration::from_millis(if read.is_ok() { 1 } else { 100 })).await;
     }

@@ -124,8 +124,7 @@ pub(crate) fn change(packet: &[u8], names: &Names, effect: &DnsEffect) -> Change
             if ![IPV4, IPV6, ANY].contains(&kind) {
                 return Change::Keep;
             }
-            let address =
-                Some(*address).filter(|_| kind != if own_kind == IPV4 { IPV6 } else { IPV4 });
+            let address = (kind != if own_kind == IPV4 { IPV6 } else { IPV4 }).then_some(*address);
             answer(dns, end, NO_ERROR, address)
         }
     };

@@ -134,7 +134,7 @@ fn hold_fault() -> io::Result<()> {
         let order = orders.recv_timeout(Duration::from_micros(lease.left_us(us(begin.elapsed()))));
         let now_us = us(begin.elapsed());
         if let Some(reason) = lease.end_reason(now_us) {
-            break Some(reason.to_owned()).filter(|_| now_us < length_us);
+            break (now_us < length_us).then(|| reason.to_owned());
         }
         match order {
             Ok(Order::Renew) => {

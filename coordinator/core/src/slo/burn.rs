@@ -398,9 +398,8 @@ pub(crate) fn budget_us(state: &State, namespace: &str, name: &str) -> Option<u6
     let (record, slo) = with_ledger(state, namespace, name)?;
     let time = buckets::window(record, state.now());
     let is_so_far = slo.calendar.is_none() && unit(slo) == CountUnit::MilliEvents;
-    let observed_us = |time: &Range<i64>| {
-        Some(buckets::observed_us(record, time, time.end)).filter(|_| is_so_far)
-    };
+    let observed_us =
+        |time: &Range<i64>| is_so_far.then(|| buckets::observed_us(record, time, time.end));
     let length_us = match &time {
         Some(time) => {
             observed_us(time).filter(|us| *us > 0).unwrap_or(time.end.abs_diff(time.start))

@@ -64,7 +64,7 @@ async fn run(attempt: &mut Attempt<'_>, check: &IcmpCheck) -> Result<(), Failure
         &mut stats,
         check,
         ip,
-        Some(&sending).filter(|_| attempt.detour != Some(Detour::Lost)),
+        (attempt.detour != Some(Detour::Lost)).then_some(&sending),
         attempt.deadline.checked_sub(TIMEOUT_MARGIN).unwrap_or(attempt.deadline),
     )
     .await;

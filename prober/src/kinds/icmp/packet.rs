@@ -73,11 +73,10 @@ pub(crate) fn request(v6: bool, echo: Echo, payload_bytes: usize) -> Vec<u8> {
 /// checksum.
 pub(crate) fn checksum(bytes: &[u8]) -> u16 {
     let mut sum: u64 = 0;
-    let mut chunks = bytes.chunks_exact(4);
-    for chunk in &mut chunks {
-        sum += u64::from(u32::from_be_bytes([chunk[0], chunk[1], chunk[2], chunk[3]]));
+    let (chunks, rest) = bytes.as_chunks();
+    for chunk in chunks {
+        sum += u64::from(u32::from_be_bytes(*chunk));
     }
-    let rest = chunks.remainder();
     let mut last = [0; 4];
     last[..rest.len()].copy_from_slice(rest);
     sum += u64::from(u32::from_be_bytes(last));

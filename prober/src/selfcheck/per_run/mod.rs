@@ -175,7 +175,7 @@ impl HostNetwork {
         let network = self.clone();
         tokio::spawn(async move {
             let has_answered = network.gateway_answers(gateway, routes::index_of(&interface)).await;
-            network.learned().answering_gateway = Some(gateway).filter(|_| has_answered);
+            network.learned().answering_gateway = has_answered.then_some(gateway);
         });
     }
 

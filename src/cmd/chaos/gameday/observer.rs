@@ -109,7 +109,7 @@ impl<'a> Observer<'a> {
                 let half = sent.elapsed() / 2;
                 let error_us = half.as_micros() as u64;
                 let clock = Clock { at: sent + half, cluster_us: reply.now_us, error_us };
-                return Ok(Some(clock).filter(|_| reply.wanted));
+                return Ok(reply.wanted.then_some(clock));
             }
             sleep(POLL).await;
         }

@@ -135,7 +135,7 @@ fn trend<'d>(newest: &'d Object<GameDay>, earlier: &'d [Object<GameDay>]) -> Tre
         let before: Vec<&Measured> = same.collect();
         // A step that was detected before, and now disturbs nothing, has lost its detection.
         let is_lost = m.kind == Some(MeasuredKind::Undisturbed) && !before.is_empty();
-        Some(compare(m, before)).filter(|_| is_judged(day) && (is_onset(m) || is_lost))
+        (is_judged(day) && (is_onset(m) || is_lost)).then(|| compare(m, before))
     };
     let comparisons: Vec<Comparison> = day.measured.iter().filter_map(comparison).collect();
     Trend {

@@ -266,7 +266,7 @@ impl Job<'_> {
         let references = lower::references(template);
         let used = references.iter().filter_map(|name| name.strip_prefix("target.labels."));
         let used: BTreeSet<String> = used.map(str::to_owned).collect();
-        let key = Some(template.clone()).filter(|_| !used.is_empty());
+        let key = (!used.is_empty()).then(|| template.clone());
         let labels = used.iter().any(|name| name.starts_with("__")).then_some(used);
         let targets = Discovered { source, key, labels, max: TARGETS_MAX };
         self.report.add(probe.document(targets).checked().map_err(|why| Refusal::at(at, why))?);

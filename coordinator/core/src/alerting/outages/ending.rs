@@ -90,7 +90,7 @@ pub(crate) fn judge(state: &State, outage: &OutageRecord) -> Judgement {
             (episodes().map(|episode| episode.resolved_at_us).fold(good_us, i64::max), recovery_us)
         }
     };
-    let ends_at_us = Some(since_us + recovery_us).filter(|_| watched_us >= recovery_us);
+    let ends_at_us = (watched_us >= recovery_us).then(|| since_us + recovery_us);
     if ends_at_us.is_some_and(|at_us| at_us <= state.now()) {
         return OutageState::Over.into();
     }

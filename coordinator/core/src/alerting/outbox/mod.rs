@@ -333,7 +333,7 @@ fn record_notified(state: &mut State, row: &OutboxRecord, at_us: i64) {
         resolved: row.resolved,
         at_us,
         fired_at_us: episode.fired_at_us,
-        covered_at_us: Some(row.delivered_at_us).filter(|_| row.covered),
+        covered_at_us: row.covered.then_some(row.delivered_at_us),
     };
     state.record_fact(fact);
 }

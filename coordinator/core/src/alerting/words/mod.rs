@@ -182,7 +182,7 @@ fn from_evidence(
     let present = if is_present { evidence::present(state, episode) } else { None };
     let past = zones::with_all_failed(stored, &story.failed_zones);
     let evidence = present.as_ref().unwrap_or(&past);
-    let current = Some(state).filter(|_| is_present);
+    let current = is_present.then_some(state);
     let mut parts = problem::describe(episode, evidence, outage, current, zone);
     let began_us = outage.map(|outage| outage.start_us).or(problem::since_us(episode));
     let start_us = began_us.unwrap_or(episode.fired_at_us);

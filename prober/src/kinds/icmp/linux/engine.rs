@@ -307,7 +307,7 @@ fn deliver(shared: &Shared, results: &mut ReadResults, now: Instant, wall_now_ns
             // A packet that left after the system call has waited in a queue of this host, such as
             // that of a fault. Other traffic waits there too, so this time counts.
             let has_waited = pending.handed_over_ns.is_some_and(|ns| stamp - ns > QUEUED_NS_MIN);
-            pending.transmit_ns = Some(stamp).filter(|_| !has_waited);
+            pending.transmit_ns = (!has_waited).then_some(stamp);
         }
     }
     let id = shared.fd.get_ref().id;

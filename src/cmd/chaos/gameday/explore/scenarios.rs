@@ -217,6 +217,7 @@ impl Exploration<'_> {
         steps.retain(|step| impacts.iter().any(|i| step["name"] == i.step && has_survived(i)));
         let name = format!("{}-dependencies", slug(&self.args.service));
         let metadata = json!({"name": name, "namespace": namespace});
-        Ok(Some(document(&metadata, &self.spec(&steps, impacts)?)).filter(|_| !steps.is_empty()))
+        let spec = self.spec(&steps, impacts)?;
+        Ok((!steps.is_empty()).then(|| document(&metadata, &spec)))
     }
 }
