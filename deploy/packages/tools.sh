@@ -41,7 +41,7 @@ from_conda() {
 # install_tools ARTEFACT...
 install_tools() {
     local artefact
-    has cargo || fail "cargo is missing: install Rust 1.90 or newer"
+    has cargo || fail "cargo is missing: install Rust 1.100 or newer"
     from_debian cc build-essential
     from_debian make build-essential
     from_debian objcopy binutils

@@ -276,10 +276,14 @@ step_packages() {
 }
 step_crates() { tests/system/packages/crates --features full; }
 step_cross() {
-    if command -v micromamba >/dev/null; then
+    if ! command -v micromamba >/dev/null; then
+        tests/support/skip tests/system/cross "micromamba is not installed"
+    elif micromamba create --dry-run --quiet --yes --prefix "$PWD/target/cross/std" \
+        --channel conda-forge rust=1.100 &>/dev/null; then
         tests/system/cross
     else
-        tests/support/skip tests/system/cross "micromamba is not installed"
+        # A package cache may lack this compiler, so this is not a failure in CI either.
+        CI='' tests/support/skip tests/system/cross "conda-forge does not offer Rust 1.100 here"
     fi
 }
 step_kubernetes() { with "" tests/kubernetes/run && with "" tests/kubernetes/run three_nodes; }

@@ -1,6 +1,6 @@
 //! Computes how toxics delay, drop or duplicate the datagrams of one client, without I/O.
 
-use rand::Rng;
+use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use super::dice::{Dice, vary};

@@ -1,7 +1,7 @@
 //! Reproducible random numbers. Each toxic of each connection has its own generator, which is
 //! derived from the proxy's seed.
 
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::toxic::Toxic;
@@ -20,8 +20,8 @@ impl Dice {
     pub(super) fn roll(self, toxic: &Toxic) -> Option<ChaCha8Rng> {
         let mut key = [0; 32];
         let parts = [self.seed, self.connection, toxic.id, toxic.stream as u64];
-        for (place, part) in key.chunks_exact_mut(8).zip(parts) {
-            place.copy_from_slice(&part.to_le_bytes());
+        for (place, part) in key.as_chunks_mut().0.iter_mut().zip(parts) {
+            *place = part.to_le_bytes();
         }
         let mut rng = ChaCha8Rng::from_seed(key);
         (rng.random::<f64>() < toxic.toxicity).then_some(rng)

@@ -158,9 +158,9 @@ impl Node {
     }
 
     /// The keys and values of a mapping, sorted by key. Other nodes have none.
-    pub fn sorted_entries(&self) -> SmallVec<[(&str, &Node); 8]> {
+    pub fn sorted_entries(&self) -> SmallVec<(&str, &Node), 8> {
         let Value::Mapping(entries) = &*self.value else { return SmallVec::new() };
-        let mut sorted: SmallVec<[_; 8]> =
+        let mut sorted: SmallVec<_, 8> =
             entries.iter().map(|(key, _, node)| (key.as_str(), node)).collect();
         sorted.sort_unstable_by_key(|(key, _)| *key);
         sorted

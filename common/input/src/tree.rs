@@ -99,8 +99,9 @@ pub fn parse(text: &str, room: &mut Remaining) -> Result<Vec<Node>, Broken> {
     loop {
         let (event, span) = builder.next()?;
         match event {
-            Event::StreamEnd => return Ok(documents),
-            Event::StreamStart | Event::DocumentStart(..) | Event::DocumentEnd => {}
+            Event::StreamEnd { .. } => return Ok(documents),
+            Event::StreamStart { .. } | Event::DocumentStart { .. } | Event::DocumentEnd { .. } => {
+            }
             event => {
                 let (node, _) = builder.node(event, span, 0)?;
                 if !node.is_null() {
@@ -134,14 +135,14 @@ impl<'i, I: Iterator<Item = Result<(Event<'i>, Span), ScanError>>> Builder<'_, I
     fn next(&mut self) -> Result<(Event<'i>, Span), Broken> {
         loop {
             return match self.events.next() {
-                Some(Ok((Event::Comment(..), _))) => continue,
+                Some(Ok((Event::Comment { .. }, _))) => continue,
                 Some(Ok(next)) => Ok(next),
                 Some(Err(error)) => {
                     let marker = error.marker();
                     let place = (marker.line() as u32, marker.col() as u32 + 1);
                     Err(Broken::at(place, format!("{}{}", error.info(), cause(self.text, place))))
                 }
-                None => Ok((Event::StreamEnd, Span::default())),
+                None => Ok((Event::stream_end(), Span::default())),
             };
         }
     }
@@ -150,8 +151,8 @@ impl<'i, I: Iterator<Item = Result<(Event<'i>, Span), ScanError>>> Builder<'_, I
         let place = place(span);
         self.check_depth(place, depth)?;
         let (value, size, anchor) = match event {
-            Event::Alias(id) => return self.alias(id, place, depth),
-            Event::Scalar(text, style, anchor, tag) => {
+            Event::Alias { anchor_id: id, .. } => return self.alias(id, place, depth),
+            Event::Scalar { value: text, style, anchor_id: anchor, tag, .. } => {
                 let size = Size { values: 1, bytes: text.len(), levels: 0 };
                 let value = if self.room.any_bytes && is_not_text(&text, tag.as_deref()) {
                     Value::binary(text.into_owned(), place)
@@ -161,12 +162,12 @@ impl<'i, I: Iterator<Item = Result<(Event<'i>, Span), ScanError>>> Builder<'_, I
                 };
                 (value, size, anchor)
             }
-            Event::SequenceStart(_, anchor, tag) => {
+            Event::SequenceStart { anchor_id: anchor, tag, .. } => {
                 check_tag(tag.as_deref(), "seq", place)?;
                 let (value, size) = self.sequence(depth)?;
                 (value, size, anchor)
             }
-            Event::MappingStart(_, anchor, tag) => {
+            Event::MappingStart { anchor_id: anchor, tag, .. } => {
                 check_tag(tag.as_deref(), "map", place)?;
                 let (value, size) = self.mapping(depth)?;
                 (value, size, anchor)
@@ -243,7 +244,7 @@ impl<'i, I: Iterator<Item = Result<(Event<'i>, Span), ScanError>>> Builder<'_, I
         let mut size = Size { values: 1, ..Size::default() };
         loop {
             let (event, span) = self.next()?;
-            if let Event::SequenceEnd = event {
+            if let Event::SequenceEnd { .. } = event {
                 return Ok((Value::Sequence(items), size));
             }
             let (item, item_size) = self.node(event, span, depth + 1)?;
@@ -258,7 +259,7 @@ impl<'i, I: Iterator<Item = Result<(Event<'i>, Span), ScanError>>> Builder<'_, I
         let mut size = Size { values: 1, ..Size::default() };
         loop {
             let (event, span) = self.next()?;
-            if let Event::MappingEnd = event {
+            if let Event::MappingEnd { .. } = event {
                 break;
             }
             let place = place(span);
@@ -298,7 +299,7 @@ impl<'i, I: Iterator<Item = Result<(Event<'i>, Span), ScanError>>> Builder<'_, I
             Broken::at(place, "a key must be text (put a value that begins with { or [ in quotes)")
         };
         let (text, quoted) = match event {
-            Event::Scalar(text, style, anchor, tag) => {
+            Event::Scalar { value: text, style, anchor_id: anchor, tag, .. } => {
                 let (text, quoted) = scalar(text.into_owned(), style, tag.as_deref(), place)?;
                 if anchor != 0 {
                     let node = Node::new(Value::Scalar(text.clone(), quoted), place);
@@ -307,7 +308,7 @@ impl<'i, I: Iterator<Item = Result<(Event<'i>, Span), ScanError>>> Builder<'_, I
                 }
                 (text, quoted)
             }
-            Event::Alias(id) => {
+            Event::Alias { anchor_id: id, .. } => {
                 let (node, _) = self.alias(id, place, depth)?;
                 (node.text().ok_or_else(not_text)?.to_owned(), true)
             }
@@ -351,7 +352,7 @@ fn scalar(
     tag: Option<&Tag>,
     place: Place,
 ) -> Result<(String, bool), Broken> {
-    let Some(tag) = tag else { return Ok((text, style != ScalarStyle::Plain)) };
+    let Some(tag) = tag else { return Ok((text, !matches!(style, ScalarStyle::Plain { .. }))) };
     match tag.suffix_in_namespace(STANDARD_TAGS).as_deref() {
         Some("str" | "timestamp") => Ok((text, true)),
         Some("bool" | "int" | "float" | "merge") => Ok((text, false)),
@@ -391,7 +392,7 @@ fn unknown_tag(tag: &Tag, place: Place) -> Broken {
 /// Finds the first repeated key. It sorts the keys, because a search for each one would take
 /// quadratic time.
 fn repeated_key(entries: &[Entry]) -> Option<(&str, Place)> {
-    let mut keys: SmallVec<[(&str, usize); 8]> =
+    let mut keys: SmallVec<(&str, usize), 8> =
         entries.iter().enumerate().map(|(i, (key, ..))| (key.as_str(), i)).collect();
     keys.sort_unstable();
     let again =

@@ -43,7 +43,7 @@ pub(super) struct Fields<'t> {
     place: (u32, u32),
     node: &'t Node,
     entries: &'t [(String, (u32, u32), Node)],
-    known: SmallVec<[&'static str; 12]>,
+    known: SmallVec<&'static str, 12>,
     /// Keys to skip silently. Any other unread key is reported to the user as unknown.
     ignored: &'static [&'static str],
 }

@@ -10,14 +10,17 @@
 use std::io::{self, Write};
 
 use minijinja::machinery::{Span, Token, ast, parse, tokenize};
-use minijinja::value::{Value, ValueKind};
+use minijinja::syntax::SyntaxConfig;
+use minijinja::value::{Serde, Value, ValueKind, ValueOrKwargs};
 use minijinja::{Environment, Error, ErrorKind};
 use probity_proto::text::shorten;
 
 use super::read::suggest;
 pub use escaping::{Escaping, html};
+use printing::printed;
 
 mod escaping;
+mod printing;
 
 /// Limit for the length of a template.
 const TEMPLATE_BYTES_MAX: usize = 8_192;
@@ -86,7 +89,7 @@ pub(crate) fn check(template: &str) -> Vec<TemplateProblem> {
     if !checker.problems.is_empty() {
         return checker.problems;
     }
-    match parse(template, "template", Default::default(), Default::default()) {
+    match parse(template, "template", Default::default()) {
         Ok(tree) => checker.statement(&tree),
         Err(error) => checker.broken(&error),
     }
@@ -122,7 +125,7 @@ impl<'t> Checker<'t> {
     /// for the parser to report.
     fn limit_depth(&mut self) {
         let (mut in_tag, mut branches) = (0, 0);
-        let tokens = tokenize(self.template, false, Default::default(), Default::default());
+        let tokens = tokenize(self.template, false, Default::default());
         for (token, span) in tokens.map_while(Result::ok) {
             match token {
                 Token::VariableStart | Token::BlockStart | Token::TemplateData(_) => in_tag = 0,
@@ -193,6 +196,9 @@ impl<'t> Checker<'t> {
         let outside = self.loop_variables.len();
         match &all.target {
             ast::Expr::List(list) => self.loop_variables.extend(list.items.iter().filter_map(name)),
+            ast::Expr::Tuple(pair) => {
+                self.loop_variables.extend(pair.items.iter().filter_map(name))
+            }
             one => self.loop_variables.extend(name(one)),
         }
         all.filter_expr.iter().for_each(|condition| self.expression(condition));
@@ -228,6 +234,7 @@ impl<'t> Checker<'t> {
                 choice.false_expr.iter().for_each(|other| self.expression(other));
             }
             ast::Expr::List(list) => list.items.iter().for_each(|item| self.expression(item)),
+            ast::Expr::Tuple(list) => list.items.iter().for_each(|item| self.expression(item)),
             ast::Expr::Filter(filter) => self.filter(filter),
             ast::Expr::Slice(s) => self.refuse(s.span(), "a slice"),
             ast::Expr::Test(s) => self.refuse(s.span(), "a test with `is`"),
@@ -326,8 +333,8 @@ fn environment() -> Environment<'static> {
     environment.set_debug(false);
     environment.set_fuel(Some(FUEL));
     // A line with only a tag leaves no empty line.
-    environment.set_trim_blocks(true);
-    environment.set_lstrip_blocks(true);
+    let syntax = SyntaxConfig::builder().trim_blocks(true).lstrip_blocks(true).build();
+    environment.set_syntax(syntax.expect("the default delimiters are valid"));
     environment.add_filter("upper", |value: Value| text(&value).map(|t| t.to_uppercase()));
     environment.add_filter("lower", |value: Value| text(&value).map(|t| t.to_lowercase()));
     environment.add_filter("trim", |value: Value| text(&value).map(|t| t.trim().to_owned()));
@@ -339,8 +346,8 @@ fn environment() -> Environment<'static> {
     environment.add_filter("no_mentions", |value: Value| escaped(&value, escaping::no_mentions));
     environment.add_filter(
         "default",
-        |value: Value, other: Value| {
-            if value.is_true() { value } else { other }
+        |value: Value, other: ValueOrKwargs| {
+            if value.is_true() { value } else { other.into_value() }
         },
     );
     environment.add_filter("items", |map: Value| -> Result<Vec<Value>, Error> {
@@ -410,12 +417,12 @@ fn fill(template: &str, values: &serde_json::Value, escaping: Escaping) -> Resul
     }
     let mut environment = environment();
     environment.set_formatter(move |output, _, value| {
-        Ok(output.write_str(&escaping.apply(&value.to_string()))?)
+        Ok(output.write_str(&escaping.apply(&printed(value)))?)
     });
     let mut output = Output::default();
     let rendered = environment
         .template_from_str(template)
-        .and_then(|template| template.render_captured_to(values, &mut output).map(drop));
+        .and_then(|template| template.render_captured_to(Serde(values), &mut output).map(drop));
     rendered.map_err(|error| {
         let line = error.line().map_or_else(String::new, |line| format!("line {line}: "));
         format!("{line}{}", reason(&error))

@@ -2,9 +2,9 @@
 //!
 //! An object that works from its start gets none, so 1,000 new Probes cause no Events.
 
-use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Event, EventSource};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use k8s_openapi::jiff::Timestamp;
 use kube::api::{ApiResource, DynamicObject, PostParams};
 use kube::{Api, Client, Resource, ResourceExt};
 

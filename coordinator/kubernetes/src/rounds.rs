@@ -7,7 +7,7 @@ use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
-use jiff::Timestamp;
+use k8s_openapi::jiff::Timestamp;
 use kube::Client;
 use probity_rpc::client::Operator;
 use tokio::net::TcpListener;

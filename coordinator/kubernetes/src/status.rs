@@ -3,8 +3,8 @@
 //! A condition is true only if the coordinators' answer in this round shows it (rule R15). The
 //! status has no counters and no time of the last run, so a steady resource causes no writes.
 
-use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use k8s_openapi::jiff::Timestamp;
 use probity_proto::ResourceKind;
 use serde::{Deserialize, Serialize};
 

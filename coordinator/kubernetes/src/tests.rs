@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use jiff::Timestamp;
+use k8s_openapi::jiff::Timestamp;
 use probity_api::{Discovery, HeldTargets, Probe, Verdict};
 use probity_proto::ResourceKind;
 use probity_resources::manifests::Experiment;

@@ -69,37 +69,37 @@ struct TimedFile {
 }
 
 impl StorageBackend for TimedFile {
-    fn len(&self) -> Result<u64, io::Error> {
+    fn len(&self) -> Result<u64, BackendError> {
         self.file.len()
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), io::Error> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         self.file.read(offset, out)
     }
 
-    fn set_len(&self, len: u64) -> Result<(), io::Error> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         self.file.set_len(len)
     }
 
-    fn sync_data(&self) -> Result<(), io::Error> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         let began = Instant::now();
         let result = self.file.sync_data();
         self.times.record(began);
         // Hide the error kind, so that a failed sync is never treated as a mere full disk. Earlier
         // writes may be lost, and a second sync would not report that.
-        result.map_err(|e| {
-            io::Error::other(format!("a sync failed, so what was written may be lost: {e}"))
+        result.map_err(io::Error::from).map_err(|e| {
+            io::Error::other(format!("a sync failed, so what was written may be lost: {e}")).into()
         })
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> Result<(), io::Error> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         let offsets = (offset..).step_by(WRITE_BYTES_MAX);
         data.chunks(WRITE_BYTES_MAX)
             .zip(offsets)
             .try_for_each(|(part, at)| self.file.write(at, part))
     }
 
-    fn close(&self) -> Result<(), io::Error> {
+    fn close(&self) -> Result<(), BackendError> {
         self.file.close()
     }
 
@@ -159,7 +159,7 @@ impl DataFiles {
         let file = options.read(true).write(true).create(true).mode(0o600).open(path)?;
         // Reading ahead makes large folios too.
         probity_os::avoid_read_ahead(&file);
-        Ok(TimedFile { file: FileBackend::new(file)?, times: self.times.clone() })
+        Ok(TimedFile { file: FileBackend::new(file), times: self.times.clone() })
     }
 }
 

@@ -165,7 +165,7 @@ fn lock(dir: &Path) -> Result<FileBackend, FormatError> {
     let path = dir.join(STATE_FILE);
     let failed = |source| FormatError::Io { path: path.clone(), source };
     let file = File::options().read(true).write(true).open(&path).map_err(failed)?;
-    let file = FileBackend::new(file).map_err(|error| failed(io::Error::other(error)))?;
+    let file = FileBackend::new(file);
     match file.try_lock_range(Bound::Unbounded, Bound::Unbounded) {
         Ok(true) => Ok(file),
         Ok(false) => Err(FormatError::InUse(dir.to_owned())),

@@ -11,7 +11,7 @@ use probity_core::LAST_RELEASE_VERSION;
 use probity_replica::{Config, LOG_FILE_NAMES, LogFile, Replica, StoreFiles};
 use probity_server::{panics, preflight};
 use redb::backends::FileBackend;
-use redb::{DatabaseError, StorageBackend};
+use redb::{BackendError, DatabaseError, StorageBackend};
 
 use crate::disk::CACHE_BYTES;
 
@@ -67,8 +67,8 @@ pub fn open_files(path: &Path) -> Result<StoreFiles, DatabaseError> {
 impl TrialFile {
     /// Opens a file for a trial, which leaves it unchanged.
     pub fn open(path: &Path) -> Result<TrialFile, DatabaseError> {
-        let file = preflight::open_existing(path)?.map(FileBackend::new).transpose()?;
-        let length = file.as_ref().map_or(Ok(0), StorageBackend::len)?;
+        let file = preflight::open_existing(path)?.map(FileBackend::new);
+        let length = file.as_ref().map_or(Ok(0), StorageBackend::len).map_err(io::Error::from)?;
         let changes = Changes { length, kept: length, blocks: BTreeMap::new() };
         Ok(TrialFile { file, changes: Mutex::new(changes) })
     }
@@ -87,19 +87,19 @@ impl TrialFile {
     fn read_original(&self, kept: u64, offset: u64, out: &mut [u8]) -> io::Result<()> {
         let present = kept.saturating_sub(offset).min(out.len() as u64) as usize;
         out[present..].fill(0);
-        self.file.as_ref().map_or(Ok(()), |file| file.read(offset, &mut out[..present]))
+        self.file.as_ref().map_or(Ok(()), |file| Ok(file.read(offset, &mut out[..present])?))
     }
 }
 
 impl StorageBackend for TrialFile {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.changes().length)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let changes = self.changes();
         if offset.saturating_add(out.len() as u64) > changes.length {
-            return Err(io::ErrorKind::UnexpectedEof.into());
+            return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
         }
         self.read_original(changes.kept, offset, out)?;
         for (block, in_block, in_out) in parts(offset, out.len()) {
@@ -110,7 +110,7 @@ impl StorageBackend for TrialFile {
         Ok(())
     }
 
-    fn set_len(&self, length: u64) -> io::Result<()> {
+    fn set_len(&self, length: u64) -> Result<(), BackendError> {
         let mut changes = self.changes();
         (changes.length, changes.kept) = (length, changes.kept.min(length));
         changes.blocks.retain(|block, _| *block < length);
@@ -120,11 +120,11 @@ impl StorageBackend for TrialFile {
         Ok(())
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         Ok(())
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         let mut changes = self.changes();
         for (block, in_block, in_data) in parts(offset, data.len()) {
             let mut bytes = changes.blocks.remove(&block).unwrap_or_default();
@@ -142,7 +142,7 @@ impl StorageBackend for TrialFile {
 
 #[cfg(test)]
 mod tests {
-    use rand::{Rng, SeedableRng};
+    use rand::{RngExt, SeedableRng};
 
     use super::*;
 

@@ -6,7 +6,7 @@
 use std::fmt;
 
 use jiff::tz::TimeZone;
-use jiff::{Timestamp, Zoned};
+use jiff::{Timestamp, ZonedDateTime};
 use maud::{Markup, Render, html};
 
 use crate::words::between;
@@ -49,8 +49,8 @@ impl From<Now<'_>> for Timestamp {
 
 impl Now<'_> {
     /// Converts a time to the viewer's time zone.
-    pub(crate) fn local(self, at: Timestamp) -> Zoned {
-        at.to_zoned(self.zone.0.clone())
+    pub(crate) fn local(self, at: Timestamp) -> ZonedDateTime {
+        at.to_zoned_datetime(self.zone.0.clone())
     }
 
     /// Formats a time in the viewer's time zone, with a `strftime` pattern.

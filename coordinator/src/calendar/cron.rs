@@ -10,7 +10,9 @@ use croner::errors::CronError;
 use croner::parser::{CronParser, Seconds, Year};
 use croner::{CivilDateTime, Cron, CronDateTime, Resolution, Weekday};
 use jiff::tz::TimeZone;
-use jiff::{Timestamp, Zoned};
+use jiff::{Timestamp, ZonedDateTime};
+
+use super::loose_cron;
 
 /// How many years ahead the search for the next occurrence of a cron pattern goes. This is enough
 /// for the 29th of February, which occurs at least once in eight years.
@@ -33,7 +35,11 @@ pub(super) fn parse_with(text: &str, needs_both_days: bool) -> Result<Cron, Stri
         return Err(invalid("a field is empty, or has an unusual character"));
     }
     let parser = CronParser::builder().seconds(Seconds::Disallowed).year(Year::Disallowed);
-    parser.dom_and_dow(needs_both_days).build().parse(text).map_err(|e| invalid(&e.to_string()))
+    let parser = parser.dom_and_dow(needs_both_days).build();
+    parser
+        .parse(text)
+        .or_else(|error| parser.parse(&loose_cron::tidy(text)).map_err(|_| error))
+        .map_err(|error| invalid(&error.to_string()))
 }
 
 /// Finds a time zone in the files of this host.
@@ -42,7 +48,7 @@ pub(crate) fn zone(name: &str) -> Result<TimeZone, String> {
 }
 
 /// Returns the times of a pattern after `from`, in the zone of `from`, for [`SEARCHED_YEARS`].
-pub(crate) fn times_after(cron: &Cron, from: Zoned) -> impl Iterator<Item = Timestamp> {
+pub(crate) fn times_after(cron: &Cron, from: ZonedDateTime) -> impl Iterator<Item = Timestamp> {
     let mut last = SearchTime::new(from);
     std::iter::from_fn(move || {
         last = cron.find_next_occurrence(&last, false).ok()?;
@@ -56,17 +62,17 @@ pub(crate) fn times_after(cron: &Cron, from: Zoned) -> impl Iterator<Item = Time
 /// could search until the year 5000, which takes seconds.
 #[derive(Debug, Clone)]
 struct SearchTime {
-    time: Zoned,
+    time: ZonedDateTime,
     year_max: i32,
 }
 
 impl SearchTime {
-    fn new(time: Zoned) -> SearchTime {
+    fn new(time: ZonedDateTime) -> SearchTime {
         let year_max = i32::from(time.year()) + SEARCHED_YEARS;
         SearchTime { time, year_max }
     }
 
-    fn with(&self, time: Zoned) -> SearchTime {
+    fn with(&self, time: ZonedDateTime) -> SearchTime {
         SearchTime { time, ..*self }
     }
 }

@@ -153,7 +153,7 @@ impl Recurring {
     fn windows(&self, from: Timestamp, max: usize) -> (Vec<TimeWindow>, bool) {
         let mut found: Vec<TimeWindow> = Vec::new();
         let first = from.checked_sub(self.length).unwrap_or(from);
-        let mut starts = cron::times_after(&self.cron, first.to_zoned(self.zone.clone()));
+        let mut starts = cron::times_after(&self.cron, first.to_zoned_datetime(self.zone.clone()));
         for _ in 0..OCCURRENCES_MAX {
             let Some(start) = starts.next() else { return (found, true) };
             let start_us = start.as_microsecond();
@@ -208,7 +208,8 @@ pub(crate) fn windows_in(spec: &MaintenanceSpec, period: Range<i64>) -> Vec<Time
     let Ok(recurring) = Recurring::of(spec) else { return Vec::new() };
     let first_us = period.start.saturating_sub_unsigned(spec.duration_us);
     let Ok(first) = Timestamp::from_microsecond(first_us) else { return Vec::new() };
-    let starts = cron::times_after(&recurring.cron, first.to_zoned(recurring.zone.clone()));
+    let starts =
+        cron::times_after(&recurring.cron, first.to_zoned_datetime(recurring.zone.clone()));
     let starts_us = starts.map(|start| start.as_microsecond()).take_while(|us| *us < period.end);
     let mut found: Vec<TimeWindow> = Vec::new();
     for (count, start_us) in starts_us.enumerate() {
@@ -256,8 +257,9 @@ pub fn describe_window(window: TimeWindow, zone: &str) -> String {
     let found = if zone.is_empty() { None } else { TimeZone::get(zone).ok() };
     let name = if found.is_some() { zone } else { "UTC" };
     let zone = found.unwrap_or(TimeZone::UTC);
-    let local =
-        |at_us: i64| Timestamp::from_microsecond(at_us).unwrap_or_default().to_zoned(zone.clone());
+    let local = |at_us: i64| {
+        Timestamp::from_microsecond(at_us).unwrap_or_default().to_zoned_datetime(zone.clone())
+    };
     let (start, end) = (local(window.start_us), local(window.end_us));
     let day = "%a %Y-%m-%d %H:%M";
     let end = end.strftime(if start.date() == end.date() { "%H:%M" } else { day });

@@ -62,7 +62,7 @@ fn next_at_us(
     let zone = cron::zone(&schedule.time_zone)
         .map_err(|why| ("spec.schedule.timeZone", why, cron::ZONE_HINT))?;
     let after = Timestamp::from_second(after_us / 1_000_000).unwrap_or_default();
-    let times = cron::times_after(&pattern, after.to_zoned(zone));
+    let times = cron::times_after(&pattern, after.to_zoned_datetime(zone));
     times.map(Timestamp::as_microsecond).find(|at_us| *at_us > after_us).ok_or_else(|| {
         (PATH, format!("the time {text:?} does not occur in the next {SEARCHED_YEARS} years"), "")
     })

@@ -85,7 +85,7 @@ fn day_of(days: &[Day], at_s: i64) -> Option<usize> {
 fn sum_days(probes: &[History], now: Timestamp, zone: &TimeZone) -> (Vec<Day>, Option<f64>) {
     let today = zone.to_datetime(now).date();
     let dates = (0..DAYS).rev().map(|back| today.saturating_sub(back.days()));
-    let starts = dates.filter_map(|date| date.to_zoned(zone.clone()).ok());
+    let starts = dates.filter_map(|date| date.to_zoned_datetime(zone.clone()).ok());
     let mut days: Vec<_> =
         starts.map(|at| Day { start: at.timestamp(), ..Day::default() }).collect();
     let Some(first) = probes.first() else { return (days, None) };

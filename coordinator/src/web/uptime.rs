@@ -38,7 +38,7 @@ page!(report(reader, Query(mut form) => Query<Form>) {
     // The report's own default is the last month, which is empty for a new user.
     if form.month.is_empty() {
         let zone = TimeZone::get(&form.time_zone).unwrap_or(TimeZone::UTC);
-        form.month = reader.site.as_of.time.to_zoned(zone).strftime("%Y-%m").to_string();
+        form.month = reader.site.as_of.time.to_zoned_datetime(zone).strftime("%Y-%m").to_string();
     }
     let report = read(&reader.shared, &reader.scope, &form).await?;
     Ok(probity_pages::uptime_report(&reader.site, &report, &form.namespace))

@@ -11,7 +11,7 @@ use probity_rpc::client::{cause, channel};
 use probity_rpc::tls::TlsFiles;
 use probity_rpc::tunnel::to_member;
 use probity_rpc::v1::fleet_client::FleetClient;
-use rand::Rng;
+use rand::RngExt;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;

@@ -67,7 +67,7 @@ pub(crate) fn check(dir: &Path) -> Result<bool, Error> {
     let path = dir.join(NAME);
     let is_locked = || -> Result<bool, DatabaseError> {
         let Some(file) = preflight::open_existing(&path)? else { return Ok(false) };
-        let found = FileBackend::new(file)?.query_lock_range(Bound::Unbounded, Bound::Unbounded);
+        let found = FileBackend::new(file).query_lock_range(Bound::Unbounded, Bound::Unbounded);
         Ok(found.map_err(io::Error::other)?)
     };
     is_locked().map_err(|source| Error::Open { path: path.clone(), source })

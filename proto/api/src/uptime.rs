@@ -228,7 +228,7 @@ impl UptimeReport {
     /// Writes a time for people, in the time zone of the report.
     pub fn local_time(&self, at: Timestamp) -> String {
         let zone = TimeZone::get(&self.time_zone).unwrap_or(TimeZone::UTC);
-        at.to_zoned(zone).strftime("%-d %b %T %Z").to_string()
+        at.to_zoned_datetime(zone).strftime("%-d %b %T %Z").to_string()
     }
 
     /// The lines of a CSV file with one row for each probe.

@@ -8,7 +8,7 @@ use std::ops::Range;
 
 use probity_proto::times::{MINUTE_US, SECOND_US};
 use rand::seq::{IndexedRandom, SliceRandom};
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 /// 2026-06-10 08:00 UTC.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use probity_proto::times::MINUTE_US;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use crate::claims::Subject;

@@ -15,7 +15,7 @@ fn tamper(cluster: &mut Cluster, i: usize, change: impl FnOnce(&mut State)) {
     let dir = cluster.data(i);
     let log = LOG_FILE_NAMES.map(|name| -> LogFile {
         let file = File::options().read(true).write(true).open(dir.join(name)).expect(name);
-        Box::new(FileBackend::new(file).expect(name))
+        Box::new(FileBackend::new(file))
     });
     let state = redb::Database::open(dir.join("coordinator.redb")).expect("the database");
     let mut replica =

@@ -27,7 +27,7 @@ use std::time::{Duration, Instant};
 use clients::{History, Written, read, values, write};
 use harm::Nemesis;
 use load::Crowd;
-use rand::Rng;
+use rand::RngExt;
 use serde_json::Value;
 use system::{COORDINATORS, HOSTS, PROBERS, System};
 use watch::{Audit, Watches};

@@ -345,38 +345,38 @@ impl Handle {
 }
 
 impl redb::StorageBackend for Handle {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, redb::BackendError> {
         Ok(self.alive()?.files[self.file].current.len() as u64)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), redb::BackendError> {
         let inner = self.alive()?;
         let from = offset as usize;
         let found = inner.files[self.file].current.get(from..from + out.len());
-        out.copy_from_slice(found.ok_or(io::ErrorKind::UnexpectedEof)?);
+        out.copy_from_slice(found.ok_or(io::Error::from(io::ErrorKind::UnexpectedEof))?);
         Ok(())
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
-        self.change(Pending::Len(len))
+    fn set_len(&self, len: u64) -> Result<(), redb::BackendError> {
+        Ok(self.change(Pending::Len(len))?)
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), redb::BackendError> {
         let mut inner = self.alive()?;
         if std::mem::take(&mut inner.sync_fails) {
             inner.sync_failed = true;
-            return Err(io::Error::other("the simulated medium is broken"));
+            return Err(io::Error::other("the simulated medium is broken").into());
         }
         let died = inner.check_trap(At::Sync);
         if died != Some(When::Before) {
             inner.syncs += 1;
             inner.files[self.file].sync();
         }
-        if died.is_some() { Err(dead_host_error()) } else { Ok(()) }
+        if died.is_some() { Err(dead_host_error().into()) } else { Ok(()) }
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        self.change(Pending::Write(offset, data.to_vec()))
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), redb::BackendError> {
+        Ok(self.change(Pending::Write(offset, data.to_vec()))?)
     }
 }
 
@@ -396,7 +396,7 @@ impl Medium for Disk {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use redb::{ReadableDatabase, TableDefinition};
+    use redb::{ReadableDatabase, ReadableTable, TableDefinition};
 
     const TABLE: TableDefinition<'_, u64, u64> = TableDefinition::new("t");
 

@@ -2,7 +2,7 @@
 //! other streams.
 
 use rand_chacha::ChaCha8Rng;
-use rand_chacha::rand_core::{RngCore, SeedableRng};
+use rand_chacha::rand_core::{Rng as _, SeedableRng};
 
 /// One stream of random numbers.
 #[derive(Debug, Clone)]

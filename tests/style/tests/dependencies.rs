@@ -9,18 +9,15 @@ use probity_style::root;
 /// Dependencies that are needed although no source file mentions them. Each entry has the crate's
 /// folder, the dependency and the reason. Remove an entry when a source file mentions the
 /// dependency, or when the crate no longer declares it.
-const NEEDED_ANYWAY: [(&str, &str, &str); 11] = [
-    ("", "memchr", SHARED),
+const NEEDED_ANYWAY: [(&str, &str, &str); 8] = [
     ("", "protobuf", SHARED),
     ("", "regex-automata", SHARED),
+    ("", "email_address", TIERS),
     ("", "hashbrown", TIERS),
     ("", "hyper-rustls", TIERS),
-    ("", "libc", TIERS),
-    ("", "syn", TIERS),
-    ("", "syn2", TIERS),
+    ("", "num-integer", TIERS),
     ("", "tower", TIERS),
     ("", "tower-http", TIERS),
-    ("tests/support", "serde-saphyr", TIERS),
 ];
 const TIERS: &str = "it has the same features in all tiers of tests/run";
 const SHARED: &str = "it gives build scripts and the program the same features";

@@ -30,7 +30,7 @@ const FIELD_BYTES: usize = 32;
 const SIDE_BYTES: usize = 384;
 
 /// The names and values of an object, sorted by name. Most objects need no allocation.
-type Fields<'t> = SmallVec<[(&'t str, &'t str); 8]>;
+type Fields<'t> = SmallVec<(&'t str, &'t str), 8>;
 
 /// Returns the fields that differ, as two documents: the old side and the new side. Pass an empty
 /// string for a missing document; its side is then empty too. Texts that are not compact JSON

@@ -1,6 +1,6 @@
 //! The status of a GameDay or a Drill. It is also all that the operator remembers about one.
 
-use jiff::Timestamp;
+use k8s_openapi::jiff::Timestamp;
 use kube::api::DynamicObject;
 use probity_api::GameDayResult;
 use serde::{Deserialize, Serialize};

@@ -203,7 +203,7 @@ fn compact_if_wasteful(db: &mut redb::Database, bytes: u64) -> Result<bool, redb
     if used > bytes / COMPACT_RATIO {
         return Ok(false);
     }
-    match db.compact() {
+    match db.compact(redb::CompactionMode::Balanced) {
         Ok(done) => Ok(done),
         Err(redb::CompactionError::Storage(e)) => Err(e.into()),
         // A backup or a snapshot is being read. A later turn retries.

@@ -58,7 +58,7 @@ mod tests {
         assert_eq!(files.log[0].len().expect("a size"), 0, "the log file has its old size again");
 
         let read_only = std::fs::File::open("/dev/null").expect("opened");
-        files.log[0] = Box::new(FileBackend::new(read_only).expect("a backend"));
+        files.log[0] = Box::new(FileBackend::new(read_only));
         assert!(!files.have_room(4_096), "the log cannot grow");
     }
 }

@@ -87,7 +87,7 @@ impl LogFiles {
     pub(super) fn create(&self) -> io::Result<()> {
         self.files.iter().try_for_each(|file| {
             file.set_len(GROWTH_BYTES_MIN)?;
-            file.sync_data()
+            Ok(file.sync_data()?)
         })
     }
 
@@ -208,16 +208,16 @@ impl LogFiles {
     fn write_again(&self, newer: &Turn, record: Range<usize>) -> io::Result<()> {
         let bytes = &newer.bytes[record.start..record.end.min(newer.bytes.len())];
         self.file(newer.tag).write(record.start as u64, bytes)?;
-        self.file(newer.tag).sync_data()
+        Ok(self.file(newer.tag).sync_data()?)
     }
 
     fn read(&self, tag: u64) -> Result<Turn, OpenError> {
         let file = self.file(tag);
-        let mut bytes = vec![0; file.len().map_err(redb::Error::Io)? as usize];
+        let mut bytes = vec![0; file.len().map_err(redb::Error::from)? as usize];
         if bytes.is_empty() {
             return Err(OpenError::Inconsistent(format!("{} is missing or empty", name(tag))));
         }
-        file.read(0, &mut bytes).map_err(redb::Error::Io)?;
+        file.read(0, &mut bytes).map_err(redb::Error::from)?;
         Ok(Turn { tag, bytes })
     }
 }

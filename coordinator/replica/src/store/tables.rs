@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use prost::Message;
-use redb::TableDefinition;
+use redb::{ReadableTable, TableDefinition};
 
 use super::errors::OpenError;
 use super::packing;

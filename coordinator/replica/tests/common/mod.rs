@@ -91,40 +91,46 @@ impl Medium for Disk {
 struct File(Arc<Mutex<DiskState>>, usize);
 
 impl redb::StorageBackend for File {
-    fn len(&self) -> std::io::Result<u64> {
+    fn len(&self) -> Result<u64, redb::BackendError> {
         Ok(self.0.lock().expect("not poisoned").files[self.1].len() as u64)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> std::io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), redb::BackendError> {
         let file = &self.0.lock().expect("not poisoned").files[self.1];
         let from = offset as usize;
-        let found = file.get(from..from + out.len()).ok_or(std::io::ErrorKind::UnexpectedEof)?;
+        let found = file
+            .get(from..from + out.len())
+            .ok_or(std::io::Error::from(std::io::ErrorKind::UnexpectedEof))?;
         out.copy_from_slice(found);
         Ok(())
     }
 
-    fn set_len(&self, len: u64) -> std::io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), redb::BackendError> {
         let mut disk = self.0.lock().expect("not poisoned");
         let growth = len.saturating_sub(disk.files[self.1].len() as u64);
         if disk.limit != 0 && growth > 0 && disk.len() + growth > disk.limit {
-            return Err(std::io::ErrorKind::StorageFull.into());
+            return Err(std::io::Error::from(std::io::ErrorKind::StorageFull).into());
         }
         disk.files[self.1].resize(len as usize, 0);
         Ok(())
     }
 
-    fn sync_data(&self) -> std::io::Result<()> {
+    fn sync_data(&self) -> Result<(), redb::BackendError> {
         let mut disk = self.0.lock().expect("not poisoned");
         disk.syncs += 1;
-        if disk.sync_fails { Err(std::io::Error::other("the medium is broken")) } else { Ok(()) }
+        if disk.sync_fails {
+            Err(std::io::Error::other("the medium is broken").into())
+        } else {
+            Ok(())
+        }
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> std::io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), redb::BackendError> {
         let mut disk = self.0.lock().expect("not poisoned");
         match &mut disk.full_after {
             Some(0) => {
                 disk.full_after = None;
-                return Err(std::io::ErrorKind::StorageFull.into());
+                return Err(std::io::Error::from(std::io::ErrorKind::StorageFull).into());
             }
             Some(left) => *left -= 1,
             None => {}
@@ -132,7 +138,7 @@ impl redb::StorageBackend for File {
         let from = offset as usize;
         disk.files[self.1]
             .get_mut(from..from + data.len())
-            .ok_or(std::io::ErrorKind::UnexpectedEof)?
+            .ok_or(std::io::Error::from(std::io::ErrorKind::UnexpectedEof))?
             .copy_from_slice(data);
         Ok(())
     }

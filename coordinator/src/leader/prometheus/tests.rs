@@ -211,7 +211,7 @@ fn gauge_is_found_although_it_repeats_its_values() {
 
 #[test]
 fn gauge_that_holds_its_values_is_distinguished_from_idle_workers() {
-    use rand::{Rng, SeedableRng};
+    use rand::{RngExt, SeedableRng};
     let has_workers = |values: Vec<i32>| {
         let samples: Vec<_> = (0..).step_by(15).zip(values).collect();
         workers::separate(&mut [vec![series("a", &samples)]]).is_some()

@@ -1,7 +1,7 @@
 //! Puts an explanation into words. The texts are not escaped, and can quote a target's response.
 
 use jiff::tz::TimeZone;
-use jiff::{Timestamp, Zoned};
+use jiff::{Timestamp, ZonedDateTime};
 use probity_proto::zone;
 
 use super::alert::AlertStep;
@@ -95,7 +95,7 @@ impl Topic {
 impl Why {
     /// The first line, such as `shop is DOWN since 14:16:05 UTC (4 min)`.
     pub fn headline(&self, now: Timestamp) -> String {
-        let now = &now.to_zoned(TimeZone::UTC);
+        let now = &now.to_zoned_datetime(TimeZone::UTC);
         // Such an alert is about a certificate, for example, and the status does not show it.
         let fires_apart = |a: &AlertStep| a.state == AlertState::Firing && a.outage.is_none();
         let is_apart = self.main_alert().is_some_and(fires_apart);
@@ -111,11 +111,11 @@ impl Why {
 
     /// The entries, from the outage to the notification.
     pub fn rows(&self, now: Timestamp) -> Vec<Row> {
-        self.local_rows(&now.to_zoned(TimeZone::UTC))
+        self.local_rows(&now.to_zoned_datetime(TimeZone::UTC))
     }
 
     /// Like [`Why::rows`], with times in the time zone of `now`.
-    pub fn local_rows(&self, now: &Zoned) -> Vec<Row> {
+    pub fn local_rows(&self, now: &ZonedDateTime) -> Vec<Row> {
         let mut rows = self.cause(now);
         if let Some(check) = &self.check {
             rows.extend(evaluation_rows(check, now));
@@ -187,7 +187,7 @@ impl Why {
     }
 
     /// The outage, the error and the response, and then all other lines of the notification.
-    fn cause(&self, now: &Zoned) -> Vec<Row> {
+    fn cause(&self, now: &ZonedDateTime) -> Vec<Row> {
         let words = self.explanation();
         let mut facts = Vec::from_iter(words.iter().flat_map(|words| &words.facts));
         facts.retain(|fact| !self.repeats_outage(fact));
@@ -220,7 +220,7 @@ impl Why {
         rows
     }
 
-    fn describe_alert(&self, alert: &AlertStep, now: &Zoned) -> String {
+    fn describe_alert(&self, alert: &AlertStep, now: &ZonedDateTime) -> String {
         let mut text = describe_state(alert, now);
         let is_main = self.main_alert().is_some_and(|main| std::ptr::eq(main, alert));
         if !is_main && alert.state == AlertState::Resolved {
@@ -241,7 +241,7 @@ impl Why {
     }
 }
 
-fn evaluation_rows(check: &CheckStep, now: &Zoned) -> Vec<Row> {
+fn evaluation_rows(check: &CheckStep, now: &ZonedDateTime) -> Vec<Row> {
     if let Some(why) = &check.unplaced {
         return vec![Row::Text(Topic::Runs, format!("none: {why}"))];
     }
@@ -262,7 +262,7 @@ fn evaluation_rows(check: &CheckStep, now: &Zoned) -> Vec<Row> {
     rows
 }
 
-fn strip(timeline: &ZoneTimeline, now: &Zoned) -> Strip {
+fn strip(timeline: &ZoneTimeline, now: &ZonedDateTime) -> Strip {
     let runs = timeline.runs.iter().filter(|run| run.origin != RunOrigin::Repeats);
     let mut runs = Vec::from_iter(runs.rev().take(RUNS_MAX).cloned());
     runs.reverse();
@@ -285,7 +285,7 @@ fn strip(timeline: &ZoneTimeline, now: &Zoned) -> Strip {
 }
 
 /// When and why an alert fired, and what has become of it.
-fn describe_state(alert: &AlertStep, now: &Zoned) -> String {
+fn describe_state(alert: &AlertStep, now: &ZonedDateTime) -> String {
     let since = alert.since.map(|at| format!(" since {}", moment(at, now))).unwrap_or_default();
     let mut text = match alert.fired_at {
         Some(at) => format!("{} fired at {}", alert.name, moment(at, now)),
@@ -309,7 +309,7 @@ fn describe_state(alert: &AlertStep, now: &Zoned) -> String {
     text
 }
 
-fn describe_holds(alert: &AlertStep, now: &Zoned) -> String {
+fn describe_holds(alert: &AlertStep, now: &ZonedDateTime) -> String {
     let holds = Vec::from_iter(alert.holds.iter().map(|hold| match hold.until {
         Some(until) => format!("{}, until {}", hold.what, moment(until, now)),
         None => hold.what.clone(),
@@ -317,7 +317,7 @@ fn describe_holds(alert: &AlertStep, now: &Zoned) -> String {
     if holds.is_empty() { "none".to_owned() } else { holds.join("\n") }
 }
 
-fn describe_notifications(alert: &AlertStep, now: &Zoned) -> String {
+fn describe_notifications(alert: &AlertStep, now: &ZonedDateTime) -> String {
     let lines = Vec::from_iter(alert.deliveries.iter().map(|one| describe_delivery(one, now)));
     let mut text = if lines.is_empty() { describe_routing(alert) } else { lines.join("\n") };
     let is_failing = alert.outage.as_ref().is_none_or(|outage| !outage.is_over());
@@ -342,7 +342,7 @@ fn describe_routing(alert: &AlertStep) -> String {
     format!("the next time the alert fires, it is routed to {receivers}")
 }
 
-fn describe_delivery(delivery: &Delivery, now: &Zoned) -> String {
+fn describe_delivery(delivery: &Delivery, now: &ZonedDateTime) -> String {
     let receiver = &delivery.receiver;
     let error = if delivery.delivered { None } else { delivery.last_error.as_ref() };
     let end = delivery.resolves_at.map(|at| moment(at, now));

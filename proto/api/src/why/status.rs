@@ -1,6 +1,6 @@
 //! Puts the status of a check, and its outage, into words.
 
-use jiff::Zoned;
+use jiff::ZonedDateTime;
 
 use super::block::CheckStep;
 use super::moments::{age, between, moment};
@@ -9,7 +9,7 @@ use crate::health::{Health, HealthReason, HealthState};
 use crate::triggers::AlertTrigger;
 
 /// The headline, such as `shop is RECOVERING: no failure since 13:37:10 UTC (9 good runs)`.
-pub(super) fn describe_check(check: &CheckStep, now: &Zoned) -> String {
+pub(super) fn describe_check(check: &CheckStep, now: &ZonedDateTime) -> String {
     let health = &check.health;
     let until = health.until.map(|at| format!(" until {}", moment(at, now))).unwrap_or_default();
     let mut text = format!("{} ", check.name);
@@ -35,12 +35,12 @@ pub(super) fn describe_check(check: &CheckStep, now: &Zoned) -> String {
     text
 }
 
-fn since(health: &Health, now: &Zoned) -> String {
+fn since(health: &Health, now: &ZonedDateTime) -> String {
     let text = health.since.map(|at| format!(" since {} ({})", moment(at, now), age(at, now)));
     text.unwrap_or_default()
 }
 
-fn describe_failure(health: &Health, now: &Zoned) -> String {
+fn describe_failure(health: &Health, now: &ZonedDateTime) -> String {
     let mut text = "is DOWN".to_owned();
     text.extend(health.place().map(|place| format!(" {place}")));
     match &health.outage {
@@ -59,7 +59,7 @@ fn describe_failure(health: &Health, now: &Zoned) -> String {
     text
 }
 
-fn describe_recovery(health: &Health, now: &Zoned) -> String {
+fn describe_recovery(health: &Health, now: &ZonedDateTime) -> String {
     let Some(since) = health.since else { return "is RECOVERING".to_owned() };
     let mut text = format!("is RECOVERING: {} since {}", health.absence(), moment(since, now));
     let outage =
@@ -80,7 +80,7 @@ fn length(outage: &Outage) -> String {
 pub(super) fn describe_outage(
     outage: &Outage,
     trigger: Option<&AlertTrigger>,
-    now: &Zoned,
+    now: &ZonedDateTime,
 ) -> String {
     let start = moment(outage.started_at, now);
     let mut text = match outage.state {

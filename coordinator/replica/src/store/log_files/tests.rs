@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex};
 
 use probity_proto::v1::{HardStateRecord, RaftEntry};
+use redb::BackendError;
 use redb::backends::InMemoryBackend;
 
 use super::*;
@@ -151,24 +152,24 @@ struct AfterFailedSync {
 }
 
 impl StorageBackend for AfterFailedSync {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         self.cache.len()
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         self.cache.read(offset, out)
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         self.cache.set_len(len)
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         let mut unsynced = self.unsynced.lock().expect("not poisoned");
         unsynced.drain(..).try_for_each(|(offset, data)| self.disk.write(offset, &data))
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         self.unsynced.lock().expect("not poisoned").push((offset, data.to_vec()));
         self.cache.write(offset, data)
     }
