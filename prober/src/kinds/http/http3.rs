@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use ::h3::client::{RequestStream, SendRequest};
-use ::h3::error::{Code, StreamError};
+use ::h3::error::{Code, ConnectionError, LocalError, StreamError};
 use bytes::{Buf, Bytes};
 use http::header::CONTENT_LENGTH;
 use http::{Method, Request, Response, StatusCode};
@@ -24,6 +24,8 @@ const OVERHEAD_BYTES: usize = 1_024;
 /// How many empty frames in a row a body may contain. More are treated as a protocol error, as with
 /// HTTP/2.
 const EMPTY_FRAMES_MAX: usize = 16;
+const ENDLESS_HEAD: &str = "the head of the response does not end";
+const STUCK_BODY: &str = "the body of the response does not continue";
 
 /// Sends requests over one connection, and closes the connection when dropped.
 pub(super) struct Sender {
@@ -74,8 +76,7 @@ impl Sender {
             biased;
             answer = self.send_request(attempt, request) => answer,
             line_failure = line.wait_for_failure() => {
-                let message = "the head of the response does not end";
-                Err(Error::Unanswered(line_failure.failure(Reason::HeadersTooLarge, message)))
+                Err(Error::Unanswered(line_failure.failure(Reason::HeadersTooLarge, ENDLESS_HEAD)))
             }
         }
     }
@@ -99,7 +100,7 @@ impl Sender {
             Err(StreamError::RemoteTerminate { code: Code::H3_REQUEST_REJECTED, .. }) => {
                 return Err(Error::Unsent);
             }
-            Err(e) => return Err(Error::Unanswered(failure(&connection, &e))),
+            Err(e) => return Err(Error::Unanswered(head_failure(&connection, &e))),
         };
         self.quic.line.on_useful_bytes(
             parts
@@ -132,7 +133,7 @@ impl Sender {
             )
             .into(),
             e => connection_was_gone(connection, &e)
-                .unwrap_or_else(|| failure(connection, &e).into()),
+                .unwrap_or_else(|| head_failure(connection, &e).into()),
         })
     }
 }
@@ -185,9 +186,12 @@ impl Body {
     pub(super) async fn chunk(&mut self) -> Option<Result<Bytes, Failure>> {
         let data = tokio::select! {
             biased;
-            data = next_chunk(&mut self.from) => data.map_err(|e| failure(&self.connection, &e)),
-            cause = self.line.wait_for_failure() => Err(cause.failure(Reason::ProtocolError,
-                "the body of the response does not continue")),
+            data = next_chunk(&mut self.from) => {
+                data.map_err(|e| body_failure(&self.connection, &e))
+            }
+            cause = self.line.wait_for_failure() => {
+                Err(cause.failure(Reason::ProtocolError, STUCK_BODY))
+            }
         };
         let data = data.transpose()?;
         Some(data.and_then(|data| self.count_received(data)))
@@ -248,6 +252,32 @@ fn connection_was_gone(connection: &quinn::Connection, error: &StreamError) -> O
         None => matches!(error, StreamError::RemoteClosing { .. }),
     };
     gone.then_some(Error::Unsent)
+}
+
+/// Whether h3 has refused a frame for its announced size, before the socket could notice a flood.
+fn is_flood(error: &StreamError) -> bool {
+    let StreamError::ConnectionError { 0: ConnectionError::Local { error, .. }, .. } = error else {
+        return false;
+    };
+    matches!(error, LocalError::Application { code: Code::H3_EXCESSIVE_LOAD, .. })
+}
+
+fn flood(reason: Reason, what: &str) -> Failure {
+    Failure::new(reason, format!("{what}: the server announced too much data without progress"))
+}
+
+fn head_failure(connection: &quinn::Connection, error: &StreamError) -> Failure {
+    if is_flood(error) {
+        return flood(Reason::HeadersTooLarge, ENDLESS_HEAD);
+    }
+    failure(connection, error)
+}
+
+fn body_failure(connection: &quinn::Connection, error: &StreamError) -> Failure {
+    if is_flood(error) {
+        return flood(Reason::ProtocolError, STUCK_BODY);
+    }
+    failure(connection, error)
 }
 
 fn failure(connection: &quinn::Connection, error: &StreamError) -> Failure {
