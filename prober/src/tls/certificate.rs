@@ -44,16 +44,14 @@ pub(super) fn is_signed(
     signature: &BitString<'_>,
     data: &[u8],
 ) -> bool {
-    if x509_parser::verify::verify_signature(key, algorithm, signature, data).is_ok() {
-        return true;
-    }
+    let is_verified =
+        x509_parser::verify::verify_signature(key, algorithm, signature, data).is_ok();
     #[cfg(feature = "openssl")]
-    {
+    if !is_verified {
         let algorithm = algorithm.algorithm.to_id_string();
-        super::openssl::path::is_signed(key.raw, &algorithm, &signature.data, data)
+        return super::openssl::path::is_signed(key.raw, &algorithm, &signature.data, data);
     }
-    #[cfg(not(feature = "openssl"))]
-    false
+    is_verified
 }
 
 /// Facts of a chain as the server sent it. The first certificate is the server's own.
