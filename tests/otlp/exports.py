@@ -40,7 +40,9 @@ def setUpModule():
     new = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
     leaf = "-CA ca.crt -CAkey ca.key -addext basicConstraints=CA:FALSE"
     leaf += " -addext subjectAltName=IP:127.0.0.1"
-    for name, days, more in [("ca", 9, ""), ("server", 5, leaf), ("client", 5, leaf)]:
+    # Python verifies strictly, and so refuses an authority without a key usage.
+    authority = "-addext keyUsage=critical,keyCertSign"
+    for name, days, more in [("ca", 9, authority), ("server", 5, leaf), ("client", 5, leaf)]:
         command = f"{new} -subj /CN={name} -days {days} -keyout {name}.key -out {name}.crt {more}"
         subprocess.run(command.split(), cwd=FILES, check=True, capture_output=True)
 
