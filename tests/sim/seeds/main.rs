@@ -183,6 +183,7 @@ fn shifts_with_rare_coincidences_break_no_rule() {
         3_189_219_921, // A target recovers and fails again before its burn alert is renewed.
         4_253_232_284, // A partial failure returns in full, and is acknowledged before its alert.
         4_253_232_435, // The slow rule of a partial failure is acknowledged before the fast one.
+        4_284_352_380, // A bad run is reported after the deletion of its probe closed the incident.
     ] {
         assert_no_violation(run_shift, seed..seed + 1, "--shifts");
     }

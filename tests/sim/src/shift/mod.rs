@@ -270,13 +270,21 @@ impl Shift {
         next.is_some_and(|from_s| (self.second..=self.second + 5).contains(&from_s))
     }
 
-    /// Returns how a closed incident has changed.
+    /// The time of the oldest run that its prober has not reported yet.
+    fn reported_until_us(&self) -> i64 {
+        let all = self.state.assignments.iter();
+        let waiting = all.filter(|a| a.next_n < assign::end_n(a, self.now_us()));
+        waiting.map(|a| assign::schedule(a).due(a.next_n)).min().unwrap_or(i64::MAX)
+    }
+
+    /// Returns how a closed incident has changed, once all runs before its end were reported.
     fn changed_history(&mut self) -> Option<String> {
+        let reported_until_us = self.reported_until_us();
         let all = incidents::all(&self.state);
         let describe = |incident: &incidents::Incident<'_>| {
             let alerts: Vec<&str> = incident.episodes().iter().map(|e| e.id.as_str()).collect();
             let facts = (
-                incident.resolved_at_us()?,
+                incident.resolved_at_us().filter(|at_us| *at_us <= reported_until_us)?,
                 incident.periods(&self.state),
                 incident.acknowledgement(),
             );
