@@ -3,6 +3,9 @@
 //! Both orders are those of the GNU C library. Only the waiting differs, because a run has a
 //! deadline. The next server may be asked before `timeout` has passed, and the query to the earlier
 //! server then stays open.
+//!
+//! A lookup queries all of this host's servers within the first half of its time. Once it has IPv4
+//! addresses that this host can reach, it waits only 50 ms for IPv6 addresses.
 
 use std::net::{IpAddr, SocketAddr};
 use std::pin::pin;

@@ -2,7 +2,8 @@
 //!
 //! Each report of a result is one run. A deadline that passes without a report is a bad run. If
 //! the job may have reported while the cluster could not listen, the wait is extended once, and the
-//! bad run names that doubt (rule R17).
+//! bad run names that doubt (rule R17). A report is expected after its due time, and after
+//! `/start`. With `every`, it is expected from halfway between the last report and the deadline.
 //!
 //! The log shows when that was. While there are push checks, the leader commits a command at least
 //! every `PULSE_US`, so a long gap in the log time is a period without a leader.

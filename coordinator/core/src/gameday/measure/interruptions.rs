@@ -2,6 +2,15 @@
 //!
 //! The length of an outage counts only while enough zones fail. But a service has not stayed up if
 //! the users of one zone lost it, so this applies the same tracks to each zone by itself.
+//!
+//! A zone hangs if its requests wait for 2 s or more without a response, unless that is the start
+//! of a steady latency of up to one recovery period. That period is ten runs, or fewer for a slow
+//! probe (`recovery_us`). These cases can make `verdict: up` unknown:
+//!
+//! - A prober pauses its runs after a bad one, as it does for 429 or `Retry-After`.
+//! - Only one of a zone's probers fails, for longer than a recovery period.
+//! - No prober has a result for longer than a recovery period.
+//! - A zone fails once, and the probe runs less often than every 3 s.
 
 use std::ops::Range;
 
