@@ -33,9 +33,9 @@ pub(crate) fn notes<'a>(state: &'a State, incident: &Incident<'_>) -> Vec<&'a An
 /// The timeline, oldest first.
 pub(crate) fn of(state: &State, incident: &Incident<'_>) -> Vec<IncidentEvent> {
     let mut entries = Vec::new();
-    let [first, again, missing] = match incident.own().all(counts_runs) {
-        true => ["the first run failed", "runs failed again", "runs"],
-        false => ["the failures began", "the failures began again", "data"],
+    let [first, again] = match incident.own().all(counts_runs) {
+        true => ["the first run failed", "runs failed again"],
+        false => ["the failures began", "the failures began again"],
     };
     for period in incident.periods(state) {
         let began = if entries.is_empty() { first } else { again };
@@ -45,7 +45,7 @@ pub(crate) fn of(state: &State, incident: &Incident<'_>) -> Vec<IncidentEvent> {
             let text = match period.is_end_seen {
                 true => format!("the failures ended after {length}"),
                 false => {
-                    format!("{missing} went missing after {length} of failures, and came back good")
+                    format!("the failures ended in a time without data, after at least {length}")
                 }
             };
             entries.push(entry(good_us, Kind::Recovered, text));

@@ -316,6 +316,22 @@ fn outage_is_of_unknown_length_while_a_report_may_have_been_lost() {
 }
 
 #[test]
+fn outage_has_a_least_length_unless_a_success_follows_within_two_periods() {
+    for (stop_s, silence_s, expected) in [(0, 30, "1 min 30 s"), (100, 70, "at least 2 min")] {
+        let mut world = world(1, every_minute());
+        world.pass(140 * S);
+        lose_leader(&mut world, stop_s);
+        world.pass(silence_s * S);
+
+        report(&mut world, JobSignal::Success);
+
+        let episode = world.state.episodes.iter().next().expect("an episode");
+        let outage = outage::of(&world.state, episode).expect("an outage");
+        assert_eq!(outage.length_text(), expected, "after a stop of {stop_s} s");
+    }
+}
+
+#[test]
 fn pending_alert_does_not_page_if_the_report_of_a_success_may_have_been_lost() {
     for (gap_s, wanted) in [(2, 1), (50, 0)] {
         let mut probe = every_minute();

@@ -47,13 +47,15 @@ pub struct Period {
     pub interval_us: i64,
     /// Whether good and bad runs alternated at its end.
     pub is_scattered: bool,
+    /// Whether the runs are those of a job, which stays failed until it runs again.
+    pub is_job: bool,
 }
 
 impl Period {
     /// The good run that ended the period, but at most one interval after the last bad one. If the
-    /// end was not seen: the last bad run.
+    /// end was not seen, a probe may have recovered right after its last bad run.
     pub fn end_us(&self) -> i64 {
-        let good_us = self.good_us.filter(|_| self.is_end_seen);
+        let good_us = self.good_us.filter(|_| self.is_end_seen || self.is_job);
         good_us.map_or(self.last_bad_us, |us| us.min(self.last_bad_us + self.interval_us))
     }
 
@@ -280,7 +282,8 @@ impl Timeline {
         periods
     }
 
-    fn period(&self, time_us: &Range<i64>) -> Period {
+    /// The period of the failures in a time.
+    pub fn period(&self, time_us: &Range<i64>) -> Period {
         let bad = self.of_failing_zones().filter(|streak| streak.is_bad);
         let last_bad_us = bad.filter_map(|s| Some(s.before(time_us.end)?.last_us)).max();
         let last_bad_us = last_bad_us.unwrap_or(time_us.start).max(time_us.start);
@@ -299,6 +302,7 @@ impl Timeline {
             interval_us: self.interval_us,
             is_scattered: self.most_of_one_prober(begins_failure) > 1
                 && self.good_runs(&(time_us.start..last_bad_us)) > 0,
+            is_job: false,
         }
     }
 

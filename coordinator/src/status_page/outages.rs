@@ -75,6 +75,8 @@ pub(super) fn of_service(probes: &[History], interval_us: i64) -> Vec<ServiceOut
     }
     for entry in &mut entries {
         entry.began_earlier = probes.iter().any(|probe| entry.start <= probe.from);
+        entry.end_unseen =
+            !entry.is_ongoing && all.iter().any(|one| one.end_unseen && one.end == entry.end);
     }
     entries.sort_by_key(|entry| Reverse((entry.is_ongoing, entry.end, entry.start)));
     entries.truncate(OUTAGES_MAX);
@@ -191,6 +193,18 @@ mod tests {
 
             let found = found.iter().map(|outage| (outage.is_ongoing, outage.is_partial));
             assert_eq!(Vec::from_iter(found), expected);
+        }
+    }
+
+    #[test]
+    fn entry_has_the_unseen_end_of_the_outage_that_ends_it() {
+        for (unseen, expected) in [(0, [false, true]), (1, [true, false])] {
+            let mut history = probe(&[[100, 170], [100, 300]]);
+            history.outages[unseen].end_unseen = true;
+
+            let found = of_service(&[history], INTERVAL_US);
+
+            assert_eq!(Vec::from_iter(found.iter().map(|outage| outage.end_unseen)), expected);
         }
     }
 

@@ -47,6 +47,9 @@ pub struct DownPeriod {
     /// True if the target still fails.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_ongoing: bool,
+    /// True if results are missing where it ended, so that it may have lasted longer.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub end_unseen: bool,
     /// The periods without results, oldest first. They are not downtime.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub gaps: Vec<OutageGap>,
@@ -89,17 +92,20 @@ impl DownPeriod {
         !self.is_estimate && self.down_seconds >= self.watched_seconds() - 0.001
     }
 
-    /// Says why the downtime differs from the length. Can be empty.
-    pub fn remark(&self) -> &'static str {
+    /// Says why the downtime differs from the length, and whether the end is known. Can be empty.
+    pub fn remark(&self) -> String {
+        let mut all = Vec::new();
         if self.is_estimate {
-            "estimated from counts of runs"
+            all.push("estimated from counts of runs");
         } else if self.own_down_seconds() < self.watched_seconds() - 0.001 {
-            "failed in part"
-        } else if self.gaps.is_empty() {
-            ""
-        } else {
-            "partly without data"
+            all.push("failed in part");
+        } else if !self.gaps.is_empty() {
+            all.push("partly without data");
         }
+        if self.end_unseen {
+            all.push("may have lasted longer");
+        }
+        all.join("; ")
     }
 }
 
@@ -266,7 +272,7 @@ impl UptimeReport {
                 format!("{:.0}", outage.start),
                 format!("{:.0}", outage.end),
                 format!("{:.3}", outage.down_seconds),
-                csv::text(outage.remark()),
+                csv::text(&outage.remark()),
                 csv::name(probe.shown_name()),
                 csv::name(&outage.target),
                 format!("{:.3}", outage.own_down_seconds()),

@@ -168,10 +168,14 @@ impl Reader<'_> {
             Some(false) => Extent::Full,
             None => Extent::Unstated,
         };
+        let mut length = length(&entry["seconds"]).filter(|_| entry["noDataSeconds"] == 0);
+        if entry["endUnseen"] == true {
+            length = Some(Between(length.map_or(0, |least| least.0), DAY_US));
+        }
         let outage = Outage {
             start: time(&entry["start"]),
             end: time(&entry["end"]).filter(|_| entry["isOngoing"] != true),
-            length: length(&entry["seconds"]).filter(|_| entry["noDataSeconds"] == 0),
+            length,
             has_pauses: false,
             listed: Some(extent),
         };

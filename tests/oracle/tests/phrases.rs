@@ -20,6 +20,8 @@ pub(crate) enum Meaning {
     Start,
     End,
     Length,
+    /// The stated end is only that of the results.
+    MayBeLonger,
     Pauses,
     Listed(Extent),
     FailingSince,
@@ -135,7 +137,7 @@ pub(crate) const PHRASES_OF_REPORTS: &[(&str, &[Meaning])] = &[
     ("{who} is degraded since {time}", &[Start, Listed(Extent::Partial)]),
     ("{who} was down for {length}", &[Length, Listed(Extent::Full)]),
     ("{who} was degraded for {length}", &[Length, Listed(Extent::Partial)]),
-    ("from {time} to {time}", &[Start, End]),
+    ("from {time} to at? least? {time}", &[Start, End]),
     ("{who} is|are down", &[Is(AllDown)]),
     ("^ {who} down in {zones}", &[Is(Failing), FailsFrom]),
     ("^ {who} down", &[Is(AllDown)]),
@@ -147,6 +149,14 @@ pub(crate) const PHRASES_OF_REPORTS: &[(&str, &[Meaning])] = &[
     ("{percent} uptime", &[Uptime]),
     ("uptime {percent} down {length}", &[Uptime, Downtime]),
     ("uptime {percent}", &[Uptime]),
+    (
+        "from {time} until {time} down {length} note failed in part may",
+        &[Start, End, MayBeLonger, Listed(Extent::Partial)],
+    ),
+    (
+        "from {time} until {time} down {length} note partly? without? data? may",
+        &[Start, End, MayBeLonger, Listed(Extent::Unstated)],
+    ),
     ("from {time} until {time} down {length} note failed", &[Start, End, Listed(Extent::Partial)]),
     ("from {time} until {time}", &[Start, End, Listed(Extent::Unstated)]),
     ("from {time} until ongoing", &[Start, Listed(Extent::Unstated)]),

@@ -3,6 +3,8 @@
 //! A phrase is about the probes that it names. Otherwise it is about the first probe of its line,
 //! or else of its document.
 
+use probity_proto::times::DAY_US;
+
 use crate::claims::Status::{AllDown, Down, Failing, Resolved};
 use crate::claims::{Between, Claim, Outage, Statement, Subject};
 use crate::history::{ALL, History};
@@ -143,7 +145,7 @@ impl Reader<'_> {
     ) {
         let mut subjects = subjects.to_vec();
         let claim = match meaning {
-            Start | End | Length | Pauses | Listed(_) => {
+            Start | End | Length | MayBeLonger | Pauses | Listed(_) => {
                 let Some(subject) = subjects.first() else { return };
                 let subject = self.widen(*subject, tokens);
                 return self.add_to_outage(meaning, values, subject, line);
@@ -263,6 +265,7 @@ impl Reader<'_> {
                     self.period.1 = Some(Between(start.0 + length.0, start.1 + length.1));
                 }
             }
+            MayBeLonger => outage.length = Some(Between(0, DAY_US)),
             Listed(extent) => outage.listed = Some(extent),
             _ => outage.has_pauses = true,
         }

@@ -23,6 +23,8 @@ struct Target {
     partial: Vec<DownSpan>,
     /// The start and the end of each time without results.
     gaps_ms: BTreeSet<(i64, i64)>,
+    /// The ends of the outages that may have lasted longer.
+    unseen_ends_ms: BTreeSet<i64>,
     is_ongoing: bool,
 }
 
@@ -53,23 +55,28 @@ impl Outages {
         times.partial.iter().for_each(|span| span.add_to(&mut target.partial, limit));
         let gaps = times.gaps.iter().take(limit.saturating_sub(target.gaps_ms.len()));
         target.gaps_ms.extend(gaps.map(|gap| (gap.from_ms, gap.until_ms)));
+        let ends = times.unseen_ends.iter().take(limit.saturating_sub(target.unseen_ends_ms.len()));
+        target.unseen_ends_ms.extend(ends.map(|span| span.until_ms));
         target.is_ongoing |= times.is_ongoing;
     }
 
     /// Lists the outages by target. `targets_in` says how many targets share the time of a span.
     pub(super) fn list(&self, targets_in: impl Fn(&DownSpan) -> f64) -> Vec<DownPeriod> {
         let mut all = Vec::new();
-        for (key, Target { spans, partial, gaps_ms, is_ongoing }) in &self.by_target {
+        for (key, Target { spans, partial, gaps_ms, unseen_ends_ms, is_ongoing }) in &self.by_target
+        {
             for parts in spans.chunk_by(|a, b| gaps_ms.contains(&(a.until_ms, b.from_ms))) {
                 let first = partial.partition_point(|span| span.until_ms <= parts[0].from_ms);
                 let end_ms = parts[parts.len() - 1].until_ms;
                 let own = partial[first..].iter().take_while(|span| span.from_ms < end_ms);
+                let is_ongoing = *is_ongoing && parts.last() == spans.last();
                 all.push(DownPeriod {
                     partial_parts: own
                         .map(|span| date(span.from_ms)..date(span.until_ms))
                         .collect(),
                     target: key.clone(),
-                    is_ongoing: *is_ongoing && parts.last() == spans.last(),
+                    is_ongoing,
+                    end_unseen: !is_ongoing && unseen_ends_ms.contains(&end_ms),
                     ..join_parts(parts, targets_in(&parts[0]))
                 });
             }
@@ -134,8 +141,22 @@ mod tests {
 
         let list = outages.list(|_| 1.0);
 
-        let found = list.iter().map(|outage| (outage.down_seconds, outage.remark()));
-        assert_eq!(Vec::from_iter(found), [(150.0, "partly without data"), (10.0, "")]);
+        assert_eq!(Vec::from_iter(list.iter().map(|outage| outage.down_seconds)), [150.0, 10.0]);
+        let remarks = Vec::from_iter(list.iter().map(DownPeriod::remark));
+        assert_eq!(remarks, ["partly without data", ""]);
+    }
+
+    #[test]
+    fn only_an_outage_that_is_over_has_an_unseen_end() {
+        let mut outages = Outages::new(1);
+        let spans = [span(0, 100), span(200, 250), span(300, 310)];
+        let unseen_ends = vec![span(99, 100), span(309, 310)];
+        outages.add("", &Times { unseen_ends, is_ongoing: true, ..times(&spans) });
+
+        let list = outages.list(|_| 1.0);
+
+        let remarks = Vec::from_iter(list.iter().map(DownPeriod::remark));
+        assert_eq!(remarks, ["may have lasted longer", "", ""]);
     }
 
     #[test]

@@ -31,7 +31,8 @@ impl Incident<'_> {
             return format!("{name} is {state}.");
         }
         let length = Downtime { seconds: seconds as f64, is_estimate, ..Downtime::default() };
-        let at_least = if self.outage.no_data_seconds > 0 { "at least " } else { "" };
+        let may_be_longer = self.outage.no_data_seconds > 0 || self.outage.end_unseen;
+        let at_least = if may_be_longer { "at least " } else { "" };
         format!("{name} was {state} for {at_least}{}.", length.words())
     }
 
@@ -42,6 +43,7 @@ impl Incident<'_> {
         let is_one_day = then.local(outage.start).date() == then.local(outage.end).date();
         let start = then.format(outage.start, "%-d %b %T");
         let end = then.format(outage.end, if is_one_day { "%T %Z" } else { "%-d %b %T %Z" });
+        let end = if outage.end_unseen { format!("at least {end}") } else { end.to_string() };
         let before = if outage.began_earlier { "before " } else { "" };
         let test = if outage.had_game_day { " This includes a test that we ran." } else { "" };
         if outage.is_ongoing {

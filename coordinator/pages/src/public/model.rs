@@ -107,6 +107,8 @@ pub struct ServiceOutage {
     pub no_data_seconds: u64,
     /// Whether it still lasts.
     pub is_ongoing: bool,
+    /// Whether results are missing where it ended, so that it may have lasted longer.
+    pub end_unseen: bool,
     /// Whether some targets or zones worked.
     pub is_partial: bool,
     /// Whether only counts of runs are stored. The outage then lies between the two times.

@@ -45,6 +45,12 @@ impl Band<'_> {
         self.gaps(history).map(inside).sum()
     }
 
+    /// Whether results are missing where the outage ended.
+    pub(super) fn has_unseen_end(&self, history: &History) -> bool {
+        let mut own = history.outages.iter().filter(|outage| outage.target == self.target);
+        own.any(|outage| outage.end_unseen && (self.from..=self.to).contains(&seconds(outage.end)))
+    }
+
     fn gaps(&self, history: &History) -> impl Iterator<Item = Range<f64>> {
         let own = history.outages.iter().filter(|outage| outage.target == self.target);
         own.flat_map(|outage| &outage.gaps).map(|gap| seconds(gap.start)..seconds(gap.end))

@@ -78,7 +78,7 @@ fn label(axis: &Axis, history: &History, band: &Band<'_>, now: Now<'_>) -> Label
         word.to_owned()
     } else if band.to.is_finite() {
         let gaps_s = band.gaps_seconds(history);
-        let bound = if gaps_s > 0.0 { "at least " } else { "" };
+        let bound = if gaps_s > 0.0 || band.has_unseen_end(history) { "at least " } else { "" };
         format!("{word} for {bound}{}", duration(band.to - band.from - gaps_s))
     } else if now.is_today(start) {
         format!("{word} since {}", clock(start, now))

@@ -158,3 +158,19 @@ fn full_outage_across_a_restart_is_one_red_band() {
         assert!(!page.contains("Degraded for"), "{page}");
     }
 }
+
+#[test]
+fn outage_that_ends_in_a_restart_has_a_least_length() {
+    let outage = DownPeriod {
+        start: at("03:01:00"),
+        end: at("03:03:00"),
+        down_seconds: 120.0,
+        end_unseen: true,
+        ..DownPeriod::default()
+    };
+    let shown = view(json!([timeline("fra", "....")]), [0, 4, 4, 0, 0, 0, 0], vec![outage]);
+
+    let page = probe(&site(), &shown).replace('\u{a0}', " ");
+
+    assert!(page.contains("Down for at least 2 min"), "{page}");
+}

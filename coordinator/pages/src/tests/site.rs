@@ -113,6 +113,19 @@ fn outage_says_why_it_is_shorter_than_its_times() {
 }
 
 #[test]
+fn outage_with_an_unseen_end_has_a_least_length() {
+    let one = ServiceOutage { end_unseen: true, ..outage(55, 61) };
+    let status = shop_status(ServiceState::Working, vec![one]);
+    let zone = Zone::default();
+
+    for page in [status_page(&status, &zone, "a.css"), status_feed(&status, &zone)] {
+        let page = page.replace('\u{a0}', " ");
+        assert!(page.contains("Shop was down for at least 1 min 1 s."), "{page}");
+        assert!(page.contains("00:00:55 to at least 00:01:56 UTC."), "{page}");
+    }
+}
+
+#[test]
 fn outage_keeps_its_id_in_the_feed_when_it_ends() {
     for one in [ServiceOutage { is_ongoing: true, ..outage(60, 10) }, outage(60, 155)] {
         let feed = status_feed(&shop_status(ServiceState::Down, vec![one]), &Zone::default());

@@ -31,7 +31,7 @@ pub(super) fn story(state: &State, episode: &EpisodeRecord) -> Option<Story> {
     let status = if episode.is_ongoing() { status(state, episode, &runs) } else { Status::Ended };
     let checks = checks_of(state, &episode.namespace, episode.source());
     let mut newest = period(&runs);
-    newest.is_end_seen |= checks.iter().any(|check| checks::push_spec(check).is_some());
+    newest.is_job = checks.iter().any(|check| checks::push_spec(check).is_some());
     newest.is_end_seen &= match episode.ending() {
         // The probers may have gone after the recovery.
         _ if status == Status::Unknown => bad_runs::is_over(&runs) && checks.len() <= 1,
@@ -146,6 +146,7 @@ fn period(runs: &BadRuns) -> Period {
         is_end_seen: !bad_runs::ends_in_gap(runs),
         interval_us: runs.interval_us as i64,
         is_scattered: bad_runs::is_partial(runs),
+        is_job: false,
     }
 }
 

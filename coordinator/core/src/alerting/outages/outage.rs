@@ -221,10 +221,9 @@ fn mark_former_zones(state: &State, check: &str, recorded: &mut Recorded) {
 
 fn periods_of(recorded: &Recorded) -> Vec<Period> {
     let mut periods = recorded.timeline.periods();
-    // A job can report at any time, so no run is missing before its next report.
     if recorded.is_job {
         for period in &mut periods {
-            period.is_end_seen = period.good_us.is_some();
+            period.is_job = true;
             period.is_scattered = false;
         }
     }

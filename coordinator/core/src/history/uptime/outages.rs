@@ -11,6 +11,8 @@ pub(super) struct Outages {
     pub(super) times_us: Vec<Range<i64>>,
     /// The times without results between them.
     pub(super) gaps_us: Vec<Range<i64>>,
+    /// The ends that no good run has followed in time.
+    pub(super) unseen_ends_us: Vec<i64>,
     /// Whether a further bad run would continue the last one.
     pub(super) is_ongoing: bool,
     /// Whether the parts in which some runs worked are stored too.
@@ -21,8 +23,12 @@ impl Outages {
     pub(super) fn of(timeline: &Timeline) -> Outages {
         let whole = || timeline.failures().iter().filter(|f| f.extent == Extent::Zone);
         let times_us = union(whole().map(|failure| failure.time_us.clone()));
-        let with_gaps = timeline.outages_of_zones(1).into_iter().map(|time| (time, 1));
+        let with_gaps = timeline.outages_of_zones(1);
+        let unseen = with_gaps.iter().filter(|time| !timeline.period(time).is_end_seen);
+        let unseen_ends_us = unseen.map(|time| time.end).collect();
+        let with_gaps = with_gaps.into_iter().map(|time| (time, 1));
         Outages {
+            unseen_ends_us,
             gaps_us: overlap(with_gaps.chain(times_us.iter().map(|time| (time.clone(), -1))), 1),
             is_ongoing: times_us.last().is_some_and(|last| {
                 whole().any(|f| f.time_us.end > last.start && timeline.is_ongoing(f))

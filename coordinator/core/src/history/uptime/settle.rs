@@ -173,6 +173,12 @@ fn count(times: &mut Times, tier: Tier, counted: &Counted<'_>, time_us: Range<i6
             span.add_to(&mut times.partial, OUTAGES_MAX);
         }
     }
+    let ends = outages.unseen_ends_us.iter().filter(|us| time_us.contains(&(**us - 1)));
+    for until_ms in
+        ends.map(|us| us / 1_000).take(OUTAGES_MAX.saturating_sub(times.unseen_ends.len()))
+    {
+        times.unseen_ends.push(DownSpan { from_ms: until_ms - 1, until_ms, down_ms: 0 });
+    }
     // Each gap that has begun is added in full, because the bad run before it is then dropped.
     for Range { start, end } in &outages.gaps_us {
         if *start <= time_us.end && times.gaps.len() < OUTAGES_MAX {
@@ -304,6 +310,25 @@ mod tests {
 
             let gap = DownSpan { from_ms: 100_000, until_ms: 150_000, down_ms: 0 };
             assert_eq!(read_open(&record, Tier::HOURS, HOUR_US).gaps, [gap], "{settled_s}");
+        }
+    }
+
+    #[test]
+    fn end_is_unseen_if_no_good_run_follows_within_two_intervals() {
+        for (case, next, expected) in [
+            ("next run", (Good, 100, 200), &[][..]),
+            ("one missing run", (Good, 105, 200), &[]),
+            ("restart", (Good, 150, 200), &[100_000]),
+            ("long stop", (Good, 5_000, 5_100), &[100_000]),
+        ] {
+            for settled_s in [0, 50, 100, 120, 6_000] {
+                let record = settled(record_of(&[(Bad, 10, 100), next]), settled_s * SECOND_US);
+
+                let times = read_open(&record, Tier::HOURS, 2 * HOUR_US);
+
+                let ends = Vec::from_iter(times.unseen_ends.iter().map(|span| span.until_ms));
+                assert_eq!(ends, expected, "{case}, settled until {settled_s} s");
+            }
         }
     }
 

@@ -13,6 +13,7 @@ const ZONE: u8 = b'z';
 const OUTAGES: u8 = b'o';
 const GAPS: u8 = b'g';
 const PARTIAL: u8 = b'p';
+const UNSEEN_ENDS: u8 = b'u';
 
 /// The times of one bucket. A bucket can have several cells, which readers add up.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -68,6 +69,9 @@ pub struct Times {
     pub partial: Vec<DownSpan>,
     /// The periods without results within an outage. They have no downtime.
     pub gaps: Vec<DownSpan>,
+    /// The last millisecond of each outage that may have lasted longer, because no good run
+    /// followed in time. Releases up to 0.6.0 stored none.
+    pub unseen_ends: Vec<DownSpan>,
     /// Whether the last of `outages` still lasts. This is not stored.
     pub is_ongoing: bool,
 }
@@ -89,6 +93,7 @@ impl Times {
                 [LANE, OUTAGES] => times.outages.extend(unpack(rows).map(span)),
                 [LANE, PARTIAL] => times.partial.extend(unpack(rows).map(span)),
                 [LANE, GAPS] => times.gaps.extend(unpack(rows).map(span)),
+                [LANE, UNSEEN_ENDS] => times.unseen_ends.extend(unpack(rows).map(span)),
                 [LANE, ZONE, label @ ..] => {
                     let label = String::from_utf8_lossy(label).into_owned();
                     times.zones.insert(label, unpack(rows).map(cell).collect());
@@ -106,9 +111,12 @@ impl Times {
         for (label, cells) in &self.zones {
             put_lane(&mut out, &[&[LANE, ZONE], label.as_bytes()].concat(), cells.iter().map(row));
         }
-        for (name, spans) in
-            [(OUTAGES, &self.outages), (GAPS, &self.gaps), (PARTIAL, &self.partial)]
-        {
+        for (name, spans) in [
+            (OUTAGES, &self.outages),
+            (GAPS, &self.gaps),
+            (PARTIAL, &self.partial),
+            (UNSEEN_ENDS, &self.unseen_ends),
+        ] {
             let rows = spans.iter().map(|span| [span.from_ms, span.until_ms, span.down_ms]);
             put_lane(&mut out, &[LANE, name], rows);
         }
