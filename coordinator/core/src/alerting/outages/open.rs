@@ -9,6 +9,7 @@ use probity_proto::v1::*;
 
 use super::{ending, subjects};
 use crate::alerting::alerts::failure::HasFailure;
+use crate::history::recorded::{self, Failing};
 use crate::state::State;
 
 /// An open alert about the bad or slow runs of a check.
@@ -32,13 +33,31 @@ pub fn of_check<'a>(state: &'a State, check: &CheckRecord) -> Vec<OpenAlert<'a>>
         let episodes = outage.episodes.iter().filter_map(|id| state.episodes.get(id));
         for episode in episodes.filter(|episode| !episode.is_over()) {
             let is_shared = !check.target_key.is_empty() && subjects::burn(episode).is_some();
-            let has_recovered = is_shared && ending::has_recovered(state, outage);
-            let last_bad_us = outage.runs.map_or(0, |runs| runs.last_us);
-            let recovered_after_us = has_recovered.then_some(last_bad_us);
+            let recovered_after_us =
+                if is_shared { recovered_after_us(state, check, outage) } else { None };
             alerts.push(OpenAlert { episode, recovered_after_us });
         }
     }
     alerts
+}
+
+/// The last bad run of a check whose latest period is over. The counts of its outage stand in if no
+/// period is recorded.
+fn recovered_after_us(state: &State, check: &CheckRecord, outage: &OutageRecord) -> Option<i64> {
+    let failing = match subjects::of(outage).limit_us {
+        0 => Failing::Bad,
+        limit_us => Failing::Slow(limit_us),
+    };
+    let timeline =
+        recorded::read(state, &check.check, &(0..i64::MAX), failing, check.interval_us).timeline;
+    let Some(period) = timeline.periods().pop() else {
+        let last_bad_us = outage.runs.map_or(0, |runs| runs.last_us);
+        return ending::has_recovered(state, outage).then_some(last_bad_us);
+    };
+    let goes_on = period.good_us.is_none()
+        || timeline.keeps_failing(&period)
+        || ending::looks_fail(state, outage);
+    (!goes_on).then_some(period.last_bad_us)
 }
 
 /// The earliest time at which the page of an episode closes. `None` if its runs still fail, if it
