@@ -41,10 +41,17 @@ pub(super) fn describe(
     }
     let keeps_returning = is_partial
         && (observed.probers_bad == observed.probers_assigned
-            || !observed.failing_zones.is_empty());
+            || !observed.failing_zones.is_empty()
+            || state.is_some_and(|state| is_up_while_firing(state, episode)));
     let state = if keeps_returning { "failing" } else { "down" };
     let outlook = outlook.join("; ");
     Parts { outlook, why: reasons(observed), ..Parts::of_state(subject, state) }
+}
+
+/// Whether only the recurring errors of a check keep its alert open.
+fn is_up_while_firing(state: &State, episode: &EpisodeRecord) -> bool {
+    let checks = subjects::checks_of(state, &episode.namespace, episode.source());
+    episode.resolved_at_us == 0 && checks.iter().any(|check| check.verdict() == Verdict::Up)
 }
 
 /// Says how many runs have failed since the start of the outage.
