@@ -187,9 +187,11 @@ impl Timeline {
         self
     }
 
-    /// Leaves out the single errors that begin after `at_us`.
+    /// Leaves out the single errors that begin after `at_us`, and after the last failure of a zone.
     pub fn without_errors_after(mut self, at_us: i64) -> Timeline {
-        self.failures.retain(|failure| failure.time_us.start <= at_us || failure.is_of_zone());
+        let whole = self.failures.iter().filter(|failure| failure.is_of_zone());
+        let last_us = whole.map(|failure| failure.time_us.end - 1).fold(at_us, i64::max);
+        self.failures.retain(|failure| failure.time_us.start <= last_us);
         self
     }
 

@@ -178,3 +178,17 @@ fn failure_that_begins_as_an_outage_is_found_over_belongs_to_the_next_one() {
         assert_eq!(draw(&timeline.periods()), expected, "{histories}");
     }
 }
+
+#[test]
+fn single_errors_after_a_resolve_count_only_before_a_later_failure() {
+    for (histories, zones) in [
+        (".xxxx........|........x....", &[0][..]),
+        (".xxxx.....xx.|........x....", &[0, 0, 1]),
+        (".xxxx...xx...|...........x.", &[0, 0]),
+    ] {
+        let timeline = timeline(histories).without_errors_after(7 * INTERVAL);
+
+        let found = Vec::from_iter(timeline.failures().iter().map(|failure| failure.zone));
+        assert_eq!(found, zones, "{histories}");
+    }
+}

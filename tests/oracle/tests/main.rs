@@ -35,7 +35,7 @@ use truth::Truth;
 /// Four times each story.
 const SEEDS: u64 = 48;
 /// Histories with rare coincidences. They run unless `PROBITY_FIRST_SEED` is set.
-const PINNED: [u64; 11] = [
+const PINNED: [u64; 12] = [
     2_944_959_232, // A zone recovers in the period of a burn alert.
     2_944_959_391, // An outage of one zone recurs in all zones.
     2_944_959_429, // An edit comes between the good runs of a recovery.
@@ -45,6 +45,7 @@ const PINNED: [u64; 11] = [
     2_944_959_764, // One target recovers while another is down and has no alert yet.
     2_944_959_816, // A job stays silent through a restart of all processes.
     4_284_352_545, // One target of an SLO recovers while the errors of another go on.
+    4_284_352_713, // Scattered errors in two zones go on after their alert has resolved.
     4_284_352_800, // An alert about scattered errors outlasts the verdict "down".
     4_284_353_284, // A silent job reports again while its wait is extended.
 ];

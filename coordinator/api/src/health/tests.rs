@@ -193,6 +193,21 @@ fn page_closes_no_earlier_than_a_recovering_probe_says() {
 }
 
 #[test]
+fn outage_of_a_resolved_alert_is_failing_while_its_runs_fail_again() {
+    use wire::OutageState::{Ended, Failing};
+    let mut lab = Lab::new(&["ams", "fra"], &[""]);
+    lab.run("....xxxxxx", "");
+    for (marks, expected) in [("........", Ended), ("x", Ended), ("x", Failing), ("..", Ended)] {
+        lab.run(marks, "");
+
+        let first = lab.state.episodes.iter().next().expect("an episode");
+        assert_ne!(first.resolved_at_us, 0, "after {marks:?}");
+        let outage = alerts::episode(&lab.state, first).status.outage.expect("an outage");
+        assert_eq!(outage.state, expected, "after {marks:?}");
+    }
+}
+
+#[test]
 fn failure_of_one_zone_is_named() {
     let mut lab = Lab::new(&["ams", "fra", "lon"], &[""]);
 

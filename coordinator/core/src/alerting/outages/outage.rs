@@ -179,16 +179,17 @@ fn from_record(
     for (check, mut recorded) in all {
         recorded.timeline = recorded.timeline.since(start_us);
         if last.resolved_at_us != 0 {
+            recorded.timeline = recorded.timeline.without_next_outage(&(last.resolved_at_us..end));
             // A stray error in the recovery period does not lengthen the outage.
             recorded.timeline = recorded.timeline.without_errors_after(last.resolved_at_us);
-            recorded.timeline = recorded.timeline.without_next_outage(&(last.resolved_at_us..end));
         }
         if episode.is_ongoing() {
             mark_former_zones(state, &check, &mut recorded);
         }
         let periods = periods_of(&recorded);
         let Some(last) = periods.last() else { continue };
-        if last.good_us.is_none() || recorded.timeline.keeps_failing(last) {
+        // After a resolve, the timeline lacks the single errors that could keep a period going.
+        if last.good_us.is_none() || episode.is_ongoing() && recorded.timeline.keeps_failing(last) {
             failing_checks.insert(check.clone());
         }
         story.unrecovered_zones.extend(unrecovered_zones(state, episode, &check, &recorded));
@@ -260,7 +261,7 @@ fn decide_status(
     failing: &BTreeSet<String>,
     story: &mut Story,
 ) {
-    if !episode.is_ongoing() {
+    if episode.is_over() {
         return;
     }
     let check_of = |outage: &&OutageRecord| subjects::check(state, subjects::of(outage));
@@ -271,7 +272,11 @@ fn decide_status(
     let is_current = |check: &String| {
         state.checks.holds(check) && unknown.iter().filter_map(check_of).all(|c| c.check != *check)
     };
-    if failing.iter().any(is_current) || known.iter().any(|o| ending::looks_fail(state, o)) {
+    let is_failing = failing.iter().any(is_current);
+    if !episode.is_ongoing() {
+        // Runs can fail again in the recovery period of a resolved alert.
+        story.status = if is_failing { Status::Failing } else { Status::Ended };
+    } else if is_failing || known.iter().any(|o| ending::looks_fail(state, o)) {
         story.status = Status::Failing;
     } else if known.iter().filter_map(check_of).any(|check| check.verdict() == Verdict::Down) {
         story.status = Status::Failing;

@@ -11,7 +11,7 @@ use probity_proto::v1::BadRuns;
 /// What the latest runs say about an outage, from the least urgent to the most.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Status {
-    /// The alert has resolved, or only its budget still recovers.
+    /// The alert has resolved and the runs do not fail again, or only its budget still recovers.
     #[default]
     Ended,
     /// The runs are good again, but the alert has not resolved yet.
