@@ -84,6 +84,9 @@ API = {
     SPEC: spec("expect(await (await request.get('/name')).text()).toBe('other');"),
 }
 NODE_FETCH = {SPEC: spec("await require('node-fetch')('@TARGET@/order', { method: 'POST' });", "")}
+# Only the default agent of Node.js takes the proxy from the environment.
+OWN_AGENT = {SPEC: spec("""await require('node-fetch')('@TARGET@/order',
+    { method: 'POST', agent: new (require('http').Agent)() });""", "")}
 # The other site answers a PING of Redis.
 REDIS = {SPEC: spec(ORDER + """const redis = new (require('ioredis'))(new URL('@OTHER@').host,
     { enableReadyCheck: false, retryStrategy: null });
@@ -221,8 +224,9 @@ SHAPES = {
             { name: 'api', testMatch: /seed/, use: { baseURL: '@OTHER@' } }],""", "baseURL: '@TARGET@',"),
         "e2e/seed.ts": API[SPEC],
     }, browser={"project": "shop"}),
-    "node_fetch": Shape(NODE_FETCH, packages=LIBRARIES, entry={"isolation": "hostNetwork"}),
-    "node_fetch_isolated": Shape(NODE_FETCH, packages=LIBRARIES, differs="missed", says="hostNetwork"),
+    "node_fetch": Shape(NODE_FETCH, packages=LIBRARIES),
+    "own_agent": Shape(OWN_AGENT, packages=LIBRARIES, entry={"isolation": "hostNetwork"}),
+    "own_agent_isolated": Shape(OWN_AGENT, packages=LIBRARIES, differs="missed", says="hostNetwork"),
     "database": Shape(REDIS, packages=LIBRARIES, entry={"isolation": "hostNetwork"}),
     "database_isolated": Shape(REDIS, packages=LIBRARIES, differs="missed", says="hostNetwork"),
     "hoisted_packages": Shape({
