@@ -35,7 +35,7 @@ use truth::Truth;
 /// Four times each story.
 const SEEDS: u64 = 48;
 /// Histories with rare coincidences. They run unless `PROBITY_FIRST_SEED` is set.
-const PINNED: [u64; 12] = [
+const PINNED: [u64; 13] = [
     2_944_959_232, // A zone recovers in the period of a burn alert.
     2_944_959_391, // An outage of one zone recurs in all zones.
     2_944_959_429, // An edit comes between the good runs of a recovery.
@@ -48,6 +48,7 @@ const PINNED: [u64; 12] = [
     4_284_352_713, // Scattered errors in two zones go on after their alert has resolved.
     4_284_352_800, // An alert about scattered errors outlasts the verdict "down".
     4_284_353_284, // A silent job reports again while its wait is extended.
+    4_284_353_457, // After an edit, errors in one zone delay the verdict while the other recovers.
 ];
 /// So many false statements are printed for each surface and reason.
 const EXAMPLES_MAX: usize = 2;

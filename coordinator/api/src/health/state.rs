@@ -143,10 +143,17 @@ impl Assessor {
 
 /// An edit of a probe changes nothing for its users, so the verdict is kept until the next one.
 pub(super) fn kept_verdict(state: &State, check: &CheckRecord) -> Verdict {
-    if check.verdict() == Verdict::Unknown && state.blind_checks.get(&check.check).is_none() {
-        return check.verdict_before_edit();
+    if check.verdict() != Verdict::Unknown || state.blind_checks.get(&check.check).is_some() {
+        return check.verdict();
     }
-    check.verdict()
+    // Scattered errors in one zone can delay that verdict long after the failing zones recovered.
+    let mut zones = check.zones.iter().flat_map(|zones| &zones.all);
+    let has_recovered =
+        zones.any(|zone| zone.vote() == ZoneVote::Works) && !has_failing_zone(check);
+    match check.verdict_before_edit() {
+        Verdict::Down if has_recovered => Verdict::Up,
+        before @ (Verdict::Down | Verdict::Up | Verdict::Unknown) => before,
+    }
 }
 
 pub(super) fn has_prober(state: &State, check: &CheckRecord) -> bool {

@@ -271,6 +271,25 @@ fn edited_probe_follows_its_alert_once_its_runs_are_good() {
 }
 
 #[test]
+fn edited_probe_is_not_down_once_its_failing_zone_has_recovered() {
+    let mut lab = Lab::new(&["ams", "fra"], &[""]);
+    let Some(Spec::Probe(spec)) = lab.probe.spec.clone() else { panic!("a probe") };
+    let spec = ProbeSpec { alerts: Vec::new(), ..spec };
+    lab.put(resource("Probe", Spec::Probe(spec.clone())));
+    lab.run("....xxx", "fra");
+    lab.put(resource("Probe", Spec::Probe(ProbeSpec { timeout_us: 2_000_000, ..spec })));
+    assert_eq!(lab.health().state, HealthState::Down);
+    lab.run("x.x", "ams");
+
+    for (marks, wanted) in [(".", HealthState::Up), ("x", HealthState::Degraded)] {
+        lab.run(marks, "ams");
+
+        assert_eq!(lab.read().status.verdict, wire::Verdict::Unknown);
+        assert_eq!((lab.health().state, lab.public()), (wanted, HealthState::Up), "{marks}");
+    }
+}
+
+#[test]
 fn window_that_suppresses_notifications_takes_the_place_of_down() {
     let mut lab = Lab::new(&["ams", "fra"], &[""]);
     let spec = MaintenanceSpec {
