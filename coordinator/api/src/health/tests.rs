@@ -336,6 +336,16 @@ fn explanation_shows_the_target_whose_alert_fires() {
 }
 
 #[test]
+fn explanation_of_a_recovery_shows_the_target_that_failed_last() {
+    let mut lab = Lab::new(&["ams", "fra"], &["a", "b"]);
+    lab.run("....xxxxxx", "");
+
+    lab.run("xxx......", "/b");
+
+    assert!(lab.explain().starts_with("shop/b is RECOVERING"), "{}", lab.explain());
+}
+
+#[test]
 fn explanation_of_a_recovery_says_until_when_the_page_stays_open() {
     let mut lab = Lab::new(&["ams", "fra"], &[""]);
 

@@ -131,7 +131,8 @@ fn explain_check(probe: &Object<Probe>, target: Option<&str>, alerts: &[AlertSte
 }
 
 /// The check that explains a probe has the lowest rank. It has the probe's status, and if possible
-/// a firing alert, so that one bad run of another target does not hide that alert.
+/// a firing alert, so that one bad run of another target does not hide that alert. A probe
+/// recovers with the target that failed last.
 fn rank(check: &Check, whole: &Health, alerts: &[AlertStep]) -> impl Ord + use<> {
     let state = check.health().state;
     let mut firing = alerts.iter().filter(|alert| alert.state == AlertState::Firing);
@@ -145,6 +146,7 @@ fn rank(check: &Check, whole: &Health, alerts: &[AlertStep]) -> impl Ord + use<>
         state != whole.state,
         state,
         !fires,
+        std::cmp::Reverse(check.health().last_failure_at),
         find_failure(check).is_none(),
     )
 }
