@@ -64,8 +64,12 @@ impl Period {
         periods.sort_by_key(|period| period.start_us);
         let mut joined: Vec<Period> = Vec::new();
         for next in periods {
+            let continues = |last: &Period| {
+                next.start_us <= last.end_us() + last.interval_us
+                    || last.good_us.is_some_and(|good_us| next.start_us < good_us)
+            };
             match joined.last_mut() {
-                Some(last) if next.start_us <= last.end_us() + last.interval_us => {
+                Some(last) if continues(last) => {
                     let end = |period: &Period| (period.end_us(), period.good_us);
                     *last = Period {
                         start_us: last.start_us,

@@ -156,6 +156,7 @@ fn union_joins_periods_that_overlap() {
 
     assert_eq!(draw(&Period::union(of([".xxxx.....", "...xxxxx.."]))), "1-8");
     assert_eq!(draw(&Period::union(of([".xxxx.......", "........xxxx"]))), "1-5 8-11>");
+    assert_eq!(draw(&Period::union(of([".xxxx______.", "........xxxx"]))), "1-11>");
 }
 
 #[test]
