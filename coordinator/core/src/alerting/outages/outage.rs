@@ -183,13 +183,17 @@ fn from_record(
             // A stray error in the recovery period does not lengthen the outage.
             recorded.timeline = recorded.timeline.without_errors_after(last.resolved_at_us);
         }
-        if episode.is_ongoing() {
+        if !episode.is_over() {
             mark_former_zones(state, &check, &mut recorded);
         }
         let periods = periods_of(&recorded);
         let Some(last) = periods.last() else { continue };
-        // After a resolve, the timeline lacks the single errors that could keep a period going.
-        if last.good_us.is_none() || episode.is_ongoing() && recorded.timeline.keeps_failing(last) {
+        let is_failing = if episode.is_ongoing() {
+            last.good_us.is_none() || recorded.timeline.keeps_failing(last)
+        } else {
+            last.good_us.is_none() && last.last_bad_us > episode.resolved_at_us
+        };
+        if is_failing {
             failing_checks.insert(check.clone());
         }
         story.unrecovered_zones.extend(unrecovered_zones(state, episode, &check, &recorded));
