@@ -60,7 +60,8 @@ pub(crate) struct Truth {
     reported: BTreeMap<(u64, u64), bool>,
     /// When each slot with a run was due.
     due_us: BTreeMap<(u64, u64), i64>,
-    /// The slots that a prober with a fast clock has reported before they were due.
+    /// The slots that a prober with a wrong clock has reported before they were due, or that lie
+    /// before the start of their assignment.
     premature: BTreeSet<(u64, u64)>,
     /// The assignments and slots that were handed out while no fault was active, until they start.
     pub(crate) undisturbed: BTreeSet<(u64, u64)>,
@@ -73,6 +74,9 @@ impl Truth {
         let Ok(spec) = slot.spec() else { return };
         let Some(name) = CheckName::parse(&spec.check) else { return };
         self.due_us.insert((slot.assignment, slot.n), slot.due_us);
+        if slot.n < spec.next_n {
+            self.premature.insert((slot.assignment, slot.n));
+        }
         self.runs.entry((name.probe.to_owned(), name.target.to_owned())).or_default().push(Run {
             slot: (slot.assignment, slot.n),
             due_us: slot.due_us,
@@ -92,7 +96,7 @@ impl Truth {
 
     /// How many bad runs were reported before the first good run of their assignment. Only these
     /// can be from a zone in which the check has never worked. The cluster does not count a run
-    /// whose slot is still in the future.
+    /// of a premature slot.
     pub(super) fn count_early_failures(&self) -> u64 {
         let mut working = None;
         let mut count = 0;
