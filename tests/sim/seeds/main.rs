@@ -177,6 +177,7 @@ fn shifts_with_rare_coincidences_break_no_rule() {
         9_300_387, // Two probes with a common dependency fail in the same second, by themselves.
         27_010_669, // An incident is silenced before its cause fires, and then acknowledged.
         2_212_920_666, // A partial failure returns while another target's burn alert fires.
+        2_559_450_327, // A probe is edited in a recurrence that only its SLO watches.
         2_944_959_051, // A later failure has more streaks than a check keeps.
         2_944_959_635, // A failure is reported just after the incident before it has closed.
         3_189_219_848, // A silence ends between the bad runs of a partial failure.
@@ -200,6 +201,7 @@ fn faults_with_rare_coincidences_break_no_rule() {
         2_212_921_642, // Several targets of one burn alert have lasting recurrences.
         2_337_898_733, // A failing zone loses its prober, and the other zone recovers.
         2_337_898_839, // An outage begins while log time lags behind all clocks.
+        2_559_450_594, // A prober reports a good run from before the start of its assignment.
         2_944_958_985, // A prober reports a good run of a future slot.
         2_944_959_111, // The streak of a prober lacks a run between two assignments.
         2_944_959_686, // Saves take so long that the members would never compare their states.
