@@ -158,17 +158,18 @@ fn count(times: &mut Times, tier: Tier, counted: &Counted<'_>, time_us: Range<i6
         let down_ms = count_period(times, tier, own.map(|(streak, _)| streak), &period_ms);
         let Some(down_ms) = down_ms else { continue };
         let span = DownSpan { from_ms: period_ms.start, until_ms: period_ms.end, down_ms };
+        let has_good_run = down_ms < span.until_ms - span.from_ms;
         let Some(outage_us) = outages.find(pair[0]) else {
-            // The failing zone has no results, but another one has.
-            if outages.marks_partial && outages.gaps_us.iter().any(|gap| gap.contains(&pair[0])) {
+            // The failing zone has no results, but another one works.
+            let is_gap = outages.gaps_us.iter().any(|gap| gap.contains(&pair[0]));
+            if outages.marks_partial && is_gap && has_good_run {
                 span.add_to(&mut times.partial, OUTAGES_MAX);
             }
             continue;
         };
         span.add_to(&mut times.outages, OUTAGES_MAX);
         if outages.marks_partial
-            && (down_ms < span.until_ms - span.from_ms
-                || counted.has_silent_good_zone(pair[0], outage_us))
+            && (has_good_run || counted.has_silent_good_zone(pair[0], outage_us))
         {
             span.add_to(&mut times.partial, OUTAGES_MAX);
         }
@@ -383,6 +384,18 @@ mod tests {
 
             let partial = times.partial.iter().map(|span| [span.from_ms, span.until_ms]);
             assert_eq!(Vec::from_iter(partial), expected);
+        }
+    }
+
+    #[test]
+    fn only_a_good_run_of_another_zone_makes_a_gap_partial() {
+        for (outcome, expected) in [(Good, true), (Bad, false)] {
+            let record = record_of(&[(Bad, 10, 100), (Bad, 150, 200)]);
+            let record = with(record, streak([b"b", b"us"], outcome, [140, 140]));
+
+            let times = read_open(&record, Tier::HOURS, HOUR_US);
+
+            assert_eq!(!times.partial.is_empty(), expected, "{outcome:?}");
         }
     }
 
