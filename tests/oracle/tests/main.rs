@@ -35,7 +35,9 @@ use truth::Truth;
 /// Four times each story.
 const SEEDS: u64 = 48;
 /// Histories with rare coincidences. They run unless `PROBITY_FIRST_SEED` is set.
-const PINNED: [u64; 13] = [
+const PINNED: [u64; 15] = [
+    484_776_067,   // The only working zone loses its prober.
+    484_776_852,   // After a restart, a zone with one bad run reports before the others.
     2_944_959_232, // A zone recovers in the period of a burn alert.
     2_944_959_391, // An outage of one zone recurs in all zones.
     2_944_959_429, // An edit comes between the good runs of a recovery.

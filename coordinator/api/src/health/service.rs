@@ -6,12 +6,13 @@
 use probity_api::{Health, HealthReason, HealthState};
 use probity_core::alerting::dependents;
 use probity_core::alerting::failure::HasFailure;
-use probity_core::{State, checks};
+use probity_core::{State, checks, history};
 use probity_proto::v1::{CheckRecord, Verdict};
 
 use super::details::describe;
 use super::probe::extend;
 use super::state::{Assessor, has_failing_zone, kept_verdict, windows};
+use crate::convert::time;
 
 /// The zones are read for this many failing targets of each probe, which keeps the read short.
 const TARGETS_IN_DETAIL: usize = 100;
@@ -60,7 +61,7 @@ impl Parts {
             HealthState::Recovering => self.recovering += 1,
             HealthState::Down => {
                 let health = self.describe(assessor, state, check);
-                if health.working_zones.is_empty() {
+                if health.working_zones.is_empty() && !has_silent_good_zone(state, check, &health) {
                     self.down += 1;
                 } else {
                     self.add_degraded(&health.failing_zones);
@@ -111,6 +112,13 @@ impl Parts {
             HealthState::NoData
         }
     }
+}
+
+/// Whether a zone without results still worked after the outage had begun. The list of outages then
+/// says "degraded" too.
+fn has_silent_good_zone(state: &State, check: &CheckRecord, health: &Health) -> bool {
+    let good_us = |zone: &String| history::last_run_if_good_us(state, &check.check, zone);
+    health.unknown_zones.iter().filter_map(good_us).any(|at_us| time(at_us) > health.since)
 }
 
 /// Whether an urgent alert fires for runs of the check that still fail, or are still slow.

@@ -240,6 +240,18 @@ fn one_target_makes_its_probe_down_and_its_service_degraded() {
 }
 
 #[test]
+fn service_stays_degraded_when_its_working_zone_falls_silent() {
+    for (failing, expected) in [("ams", HealthState::Degraded), ("", HealthState::Down)] {
+        let mut lab = Lab::new(&["ams", "fra"], &[""]);
+        lab.run("....xxxx", failing);
+
+        lab.apply(Op::FleetChange(FleetChange { left: vec!["fra".into()], ..Default::default() }));
+
+        assert_eq!((lab.health().state, lab.public()), (HealthState::Down, expected), "{failing}");
+    }
+}
+
+#[test]
 fn edited_probe_stays_down_until_its_next_verdict() {
     let mut lab = Lab::new(&["ams", "fra"], &[""]);
     lab.run("....xxxxxx", "");

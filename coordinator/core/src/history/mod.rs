@@ -32,7 +32,7 @@ pub(crate) use count::{on_slots, recount_as_missed};
 pub(crate) use past::{REACH_US, time_of};
 pub use probity_evaluator::timeline::{overlap, union};
 pub use read::{Piece, Selection};
-pub use recorded::{DownTimes, down_times, last_bad_us, works_again};
+pub use recorded::{DownTimes, down_times, last_bad_us, last_run_if_good_us, works_again};
 pub(crate) use sweep::advance;
 pub use sweep::{hash_segment, pruned_until_us, take_sealed};
 pub use tier::Tier;

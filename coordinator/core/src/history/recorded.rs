@@ -161,6 +161,13 @@ pub fn last_bad_us(state: &State, check: &str) -> Option<i64> {
     bad.map(|streak| streak.last_us).max()
 }
 
+/// The time of a zone's latest stored run, if that run was good.
+pub fn last_run_if_good_us(state: &State, check: &str, zone: &str) -> Option<i64> {
+    let own = all_streaks(state, check).filter(|streak| streak.zone == zone.as_bytes());
+    let latest = own.max_by_key(|streak| streak.last_us)?;
+    (!Failing::Bad.includes(latest.outcome)).then_some(latest.last_us)
+}
+
 /// Whether good runs have followed the latest failure of a check, wherever it has failed.
 pub fn works_again(state: &State, check: &CheckRecord) -> bool {
     let recorded = read(state, &check.check, &(0..i64::MAX), Failing::Bad, check.interval_us);
