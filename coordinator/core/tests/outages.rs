@@ -28,7 +28,7 @@ fn keys(on_call: &OnCall) -> usize {
 }
 
 /// A list of two targets, watched by `downFor` or only by an SLO.
-fn list(has_down_for: bool) -> Vec<Resource> {
+pub(crate) fn list(has_down_for: bool) -> Vec<Resource> {
     let mut pages = watched("pages", "a", 3, &[]);
     if let Some(Spec::Probe(spec)) = &mut pages.spec {
         let target = |key: &str| Target { key: key.to_owned(), ..spec.targets[0].clone() };

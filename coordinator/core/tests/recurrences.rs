@@ -2,7 +2,9 @@
 
 use probity_proto::v1::*;
 
+use crate::common::World;
 use crate::on_call::*;
+use crate::outages::list;
 
 fn keys_at_pager(on_call: &OnCall) -> Vec<u64> {
     let rows = on_call.world.state.outbox.iter().filter(|row| row.receiver == "pager");
@@ -32,6 +34,34 @@ fn recurrence_rings_again_only_if_it_lasts() {
         let ends = on_call.run(900);
         let count = |start: &str| ends.iter().filter(|end| end.starts_with(start)).count();
         assert_eq!((count("chat resolved"), count("pager resolved")), (1, pages), "{ends:?}");
+    }
+}
+
+#[test]
+fn edit_does_not_delay_the_page_of_a_recurrence() {
+    // Without `downFor`, only an SLO watches the two targets.
+    for (version, has_down_for, lasts_s, pages) in
+        [(7, true, 9, 2), (7, false, 180, 2), (6, true, 9, 2), (6, false, 180, 1)]
+    {
+        let mut resources = list(has_down_for);
+        let world = World::at_version(version);
+        let mut on_call = OnCall::in_world(world, to(&["pager"]), resources.clone());
+        on_call.break_(&["default/pages/jobs"]);
+        on_call.run(80);
+        on_call.break_(&[]);
+        on_call.run(8);
+
+        on_call.break_(&["default/pages/jobs"]);
+        on_call.run(lasts_s * 2 / 3);
+        if let Some(resource::Spec::Probe(spec)) = &mut resources[0].spec {
+            spec.timeout_us -= 1;
+        }
+        on_call.world.put(resources);
+
+        on_call.run(lasts_s / 3 - 1);
+        assert_eq!(keys_at_pager(&on_call).len(), 1, "{version}, {has_down_for}");
+        on_call.run(4);
+        assert_eq!(keys_at_pager(&on_call).len(), pages, "{version}, {has_down_for}");
     }
 }
 

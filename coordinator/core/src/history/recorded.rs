@@ -161,6 +161,13 @@ pub fn last_bad_us(state: &State, check: &str) -> Option<i64> {
     bad.map(|streak| streak.last_us).max()
 }
 
+/// The latest time in which enough zones failed without a good run, until the last bad run.
+pub(crate) fn latest_outage_us(state: &State, check: &CheckRecord) -> Option<Range<i64>> {
+    let last_us = last_bad_us(state, &check.check)?;
+    let recorded = read(state, &check.check, &(0..i64::MAX), Failing::Bad, check.interval_us);
+    Some(recorded.timeline.start_of_outage(last_us, zones_needed(state, &check.check))..last_us)
+}
+
 /// The time of a zone's latest stored run, if that run was good.
 pub fn last_run_if_good_us(state: &State, check: &str, zone: &str) -> Option<i64> {
     let own = all_streaks(state, check).filter(|streak| streak.zone == zone.as_bytes());

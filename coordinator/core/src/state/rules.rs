@@ -97,4 +97,6 @@ rules! {
     FirstPlacement = 7;
     /// An alert about scattered errors names only the zones that have had one recently.
     RecentZones = 7;
+    /// After an edit, the length of a recurrence comes from the check's history.
+    RecordedRecurrence = 7;
 }

@@ -60,17 +60,6 @@ fn ends_by_s(script: &Script, failure: &Failure) -> u64 {
     failure.until_s + if is_unsteady { UNSTEADY_S } else { RESOLVED_WITHIN_S }
 }
 
-/// From when a recurrence counts for its repeated page, while the earlier page is still open. If
-/// only an SLO watches the target, an edit before that page begins the count anew.
-fn lasting_from_s(script: &Script, log: &Log, failure: &Failure) -> u64 {
-    let edits = log.acts.iter().filter(|(_, act, of)| {
-        *act == Act::Edit && of == family(failure.thing.0) && is_pooled(script, failure)
-    });
-    edits.fold(failure.from_s, |from_s, (at_s, ..)| {
-        if (from_s..=from_s + REPEATED_WITHIN_S).contains(at_s) { *at_s } else { from_s }
-    })
-}
-
 fn unnotified(script: &Script, log: &Log, failure: &Failure) -> Option<&'static str> {
     let (probe, target) = failure.thing;
     let family = family(probe);
@@ -99,7 +88,7 @@ fn unnotified(script: &Script, log: &Log, failure: &Failure) -> Option<&'static 
         };
         let series_s = if is_repeated(script, failure) { 0 } else { failure.from_s };
         let has_lasted = failure.one_in == 1
-            && lasting_from_s(script, log, failure) + REPEATED_WITHIN_S + within_s <= second
+            && failure.from_s + REPEATED_WITHIN_S + within_s <= second
             && !log.pages_of(family).any(is_acknowledged);
         let news_s = if has_lasted { failure.from_s } else { series_s }.saturating_sub(TOGETHER_S);
         let silenced_s =

@@ -10,6 +10,8 @@
 //! | 10:04 | bad for 90 s | nothing |
 //! | 10:09 | bad from now on | a new page at 10:12 |
 
+use std::ops::Range;
+
 use probity_proto::bugs::{self, Bug};
 use probity_proto::times::MINUTE_US;
 use probity_proto::v1::*;
@@ -20,9 +22,10 @@ use crate::alerting::alerts::failure::HasFailure;
 use crate::checks;
 use crate::checks::results::check_round_us;
 use crate::checks::zones::evaluation::{CountedZone, Evaluation, Pattern};
+use crate::history::recorded;
 use crate::pair_prefix;
 use crate::slo::bad_runs;
-use crate::state::State;
+use crate::state::{Rule, State};
 use crate::table::Record;
 
 /// A recurrence lasts after three times `downFor`. It also needs six rounds of runs, or three
@@ -97,12 +100,38 @@ pub(super) fn lasting(state: &State, outage: &OutageRecord) -> Option<BadRuns> {
     };
     if !is_seen {
         // An edit, or the restart of a prober, begins its streak anew.
-        let period = newest_period(state, outage, episode, length_us);
-        return period.filter(|runs| runs.good_between == 0 && check.verdict() == Verdict::Down);
+        if check.verdict() != Verdict::Down {
+            return None;
+        }
+        if !state.follows(Rule::RecordedRecurrence) {
+            let period = newest_period(state, outage, episode, length_us);
+            return period.filter(|runs| runs.good_between == 0);
+        }
+        return recorded_outage(state, outage, check, length_us);
     }
     let first_us = evaluation.voters.iter().filter_map(|a| since_us(a)).max()?;
     // A vote keeps only its newest runs.
     Some(BadRuns { first_us, ..results::recent(state, subject, first_us)? })
+}
+
+/// The present outage in the history of a check, if it is a recurrence of this length that goes on.
+/// The runs of a burn alert cannot show that, because they include its other targets.
+fn recorded_outage(
+    state: &State,
+    outage: &OutageRecord,
+    check: &CheckRecord,
+    length_us: u64,
+) -> Option<BadRuns> {
+    let Range { start: first_us, end: last_us } = recorded::latest_outage_us(state, check)?;
+    if first_us <= notified_us(state, outage)? || last_us.abs_diff(first_us) < length_us {
+        return None;
+    }
+    let runs = results::recent(state, subjects::of(outage), first_us)?;
+    (runs.good_after == 0).then_some(BadRuns { first_us, ..runs })
+}
+
+fn notified_us(state: &State, outage: &OutageRecord) -> Option<i64> {
+    subjects::present_episodes(state, outage).map(|episode| episode.fired_at_us).min()
 }
 
 /// The newest period of an episode's failure, if it is a recurrence of this length that goes on.
@@ -112,7 +141,7 @@ fn newest_period(
     episode: &EpisodeRecord,
     length_us: u64,
 ) -> Option<BadRuns> {
-    let notified_us = subjects::present_episodes(state, outage).map(|e| e.fired_at_us).min()?;
+    let notified_us = notified_us(state, outage)?;
     episode.outage.filter(|runs| {
         runs.good_after == 0
             && notified_us < runs.first_us
