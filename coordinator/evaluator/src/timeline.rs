@@ -73,6 +73,7 @@ impl Period {
                     let end = |period: &Period| (period.end_us(), period.good_us);
                     *last = Period {
                         start_us: last.start_us,
+                        last_bad_us: last.last_bad_us.max(next.last_bad_us),
                         ..std::cmp::max_by_key(*last, next, end)
                     };
                 }

@@ -160,6 +160,16 @@ fn union_joins_periods_that_overlap() {
 }
 
 #[test]
+fn union_has_the_last_bad_run_of_any_period() {
+    let first = timeline(".xxxx.....").periods()[0];
+    let later_run = Period { last_bad_us: first.last_bad_us + INTERVAL / 2, ..first };
+
+    for periods in [[first, later_run], [later_run, first]] {
+        assert_eq!(Period::union(periods.into()), [later_run]);
+    }
+}
+
+#[test]
 fn overlap_has_the_times_with_enough_weight() {
     let spans = [(0..50, 1), (40..90, 1), (90..95, 2)];
 

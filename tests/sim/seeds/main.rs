@@ -212,6 +212,7 @@ fn faults_with_rare_coincidences_break_no_rule() {
         4_253_232_178, // A prober with a wrong clock runs slots that its lost spool had missed.
         4_253_232_324, // A recurrence lasts, and gets its own message on the page that covered it.
         3_875_761_806, // A prober restarts, and repeats its first slot with another result.
+        4_167_333_526, // Two periods end with the same good run, after different bad ones.
     ] {
         assert_no_violation(run, seed..seed + 1, "");
     }
