@@ -212,7 +212,7 @@ step_restore() {
         in_release wait pods --selector app.kubernetes.io/component=prober --for condition=Ready=false
     await "an operator without a certificate says so" waits_for_certificate
     local -x MEMBER=2
-    probity cluster backup /data/backup --stale --server localhost:7601 </dev/null
+    probity backup /data/backup --stale --server localhost:7601 </dev/null
     in_release get configmap probity-coordinator -o 'jsonpath={.data.probity-coordinator-2\.yaml}' |
         sed 's|^dataDir:.*|dataDir: /data/restored|' | probity cluster restore /data/backup --config /dev/stdin
     upgrade --set coordinator.config.dataDir=/data/restored

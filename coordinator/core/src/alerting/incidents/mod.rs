@@ -1,5 +1,5 @@
 //! Incidents: what a person deals with. An incident is the outages of one trouble.
-//! docs/reference/incidents.md has the rules.
+//! docs/reference/evaluation.md has the rules.
 //!
 //! An incident has no record of its own, so it cannot contradict its alerts. Each episode names its
 //! incident (`joining.rs`, `together.rs`). `coverage.rs` says how far an acknowledgement reaches,
