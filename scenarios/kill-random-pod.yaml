@@ -1,5 +1,5 @@
 # Does the shop stay up while one of its pods is killed every 10 s, and do the replicas come back?
-# The coordinators must run in Kubernetes, with the Role in docs/how-to/kubernetes-game-days.md.
+# The coordinators must run in Kubernetes, with the Role in docs/how-to/kubernetes-resources.md.
 apiVersion: probity/v1
 kind: Probe
 metadata: {name: shop, namespace: random-pod}
