@@ -5,7 +5,7 @@ mod tables;
 
 use std::collections::BTreeSet;
 
-use maud::{Markup, PreEscaped, html};
+use maud::{Markup, html};
 use probity_api::HappeningKind::{Delivered, Down, Firing, FirstBad, Injected};
 use probity_api::{
     Fault, FaultState, GameDay, GameDayPhase, GameDayResult, Happening, HappeningKind, List,
@@ -115,7 +115,8 @@ pub fn gameday_report(day: &Object<GameDay>, all: &List<GameDay>, at: jiff::Time
             footer { span { "Probity, " (now.format(at, "%F %T")) ". Times are UTC." } }
         }
     };
-    skeleton(&head.title, head.tone, &html! { style { (PreEscaped(STYLE)) } }, &page)
+    let style = Markup::from_already_escaped_const(STYLE);
+    skeleton(&head.title, head.tone, &html! { style { (style) } }, &page)
 }
 
 /// The heading, and the text below it. The heading of a result has only its first finding.

@@ -7,7 +7,7 @@ use std::fmt;
 
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ZonedDateTime};
-use maud::{Markup, Render, html};
+use maud::{Markup, Output, ToHtml, html};
 
 use crate::words::between;
 
@@ -82,9 +82,9 @@ impl fmt::Display for Time {
     }
 }
 
-impl Render for Time {
-    fn render(&self) -> Markup {
-        html! { time title=(self.at.strftime("%F %T UTC")) { (self.text) } }
+impl ToHtml for Time {
+    fn append_html_to(&self, output: &mut Output) {
+        output.push(html! { time title=(self.at.strftime("%F %T UTC")) { (self.text) } });
     }
 }
 

@@ -70,7 +70,8 @@ mod tests {
     #[test]
     fn colliding_words_are_left_out_or_hidden_on_a_phone() {
         let label = |(at, text): (f64, &str)| Label { at, text: text.to_owned(), is_centred: true };
-        let drawn = labels(&[(0.3, "first"), (0.31, "close"), (0.4, "apart")].map(label)).0;
+        let drawn =
+            labels(&[(0.3, "first"), (0.31, "close"), (0.4, "apart")].map(label)).into_string();
         assert!(!drawn.contains("close"), "{drawn}");
         assert!(drawn.contains("class=\"wideonly\" x=\"40.00%\""), "{drawn}");
     }

@@ -176,14 +176,15 @@ mod tests {
     #[test]
     fn line_stops_where_there_is_no_value() {
         let plot = Plot { steps: 4, shown: Shown::default(), top: 10.0, height: 50 };
-        let drawn = plot.line(&[Some(0.0), Some(5.0), None, Some(99.0)], "l1").0;
+        let drawn = plot.line(&[Some(0.0), Some(5.0), None, Some(99.0)], "l1").into_string();
         assert!(drawn.contains("d=\"M0 200h1l2 -100h1M6 0h1h1\""), "{drawn}");
     }
 
     #[test]
     fn strip_tells_no_data_from_good_and_few_bad_runs_from_many() {
         let drawn =
-            strip(&[None, Some(0.0), Some(0.05), Some(1.0)], Shown::default(), 0.1, 20, "web").0;
+            strip(&[None, Some(0.0), Some(0.05), Some(1.0)], Shown::default(), 0.1, 20, "web")
+                .into_string();
         for part in ["m\" d=\"M0 19h1", "g\" d=\"M1 19h3", "f\" d=\"M2 ", "b\" d=\"M3 20v-20"] {
             assert!(drawn.contains(part), "{part} is not in {drawn}");
         }
