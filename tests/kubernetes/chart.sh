@@ -266,9 +266,9 @@ step_lost() {
     await "the accepted loss is over" shows 'tostring | contains("lost their volumes") | not' status
 }
 
-# In place of `install`: installs release 0.6.0, whose program is OLD_PROBITY, and upgrades it.
+# In place of `install`: installs release 0.7.0, whose program is OLD_PROBITY, and upgrades it.
 step_from_release() {
-    git archive 6828808a deploy/helm | tar -x -C "$WORK"
+    git archive 03790376 deploy/helm | tar -x -C "$WORK"
     PROBITY=${OLD_PROBITY:?} CHART=$WORK/$CHART step_image
     local has_operator=true
     [[ $("$OLD_PROBITY" version) == *kubernetes* ]] || has_operator=false

@@ -56,10 +56,11 @@ release!(release_35de8dd3, "35de8dd3");
 release!(release_c84a47ea, "c84a47ea");
 release!(release_b1f8c337, "b1f8c337");
 release!(release_6828808a, "6828808a");
+release!(release_03790376, "03790376");
 
 #[test]
 fn invitation_and_its_prober_keep_their_terms() {
-    for commit in ["b1f8c337", "6828808a"] {
+    for commit in ["b1f8c337", "6828808a", "03790376"] {
         access::check_invitation(commit);
     }
 }

@@ -299,21 +299,23 @@ fn burn_alert_that_joins_a_page_resolves_the_key_that_it_may_have_had() {
 
 #[test]
 fn end_of_an_older_log_makes_the_assignments_that_its_rows_name() {
-    for commit in ["c84a47ea", "b1f8c337"] {
+    for commit in ["c84a47ea", "b1f8c337", "6828808a"] {
         replay_older(commit, "assignments");
     }
 }
 
 #[test]
 fn end_of_an_older_log_keeps_the_results_of_its_game_days() {
-    for commit in ["c84a47ea", "b1f8c337"] {
+    for commit in ["c84a47ea", "b1f8c337", "6828808a"] {
         replay_older(commit, "game_days");
     }
 }
 
 #[test]
 fn revision_that_only_the_older_rules_have_made_is_not_a_sign_of_an_old_copy() {
-    for (version, (way, start)) in [4, 5].into_iter().flat_map(|v| STARTS.map(|start| (v, start))) {
+    for (version, (way, start)) in
+        [4, 5, 6].into_iter().flat_map(|v| STARTS.map(|start| (v, start)))
+    {
         let mut on_call = shop(version);
         let hello = ProberHello {
             name: "p0".to_owned(),

@@ -40,12 +40,9 @@ fn recurrence_rings_again_only_if_it_lasts() {
 #[test]
 fn edit_does_not_delay_the_page_of_a_recurrence() {
     // Without `downFor`, only an SLO watches the two targets.
-    for (version, has_down_for, lasts_s, pages) in
-        [(7, true, 9, 2), (7, false, 180, 2), (6, true, 9, 2), (6, false, 180, 1)]
-    {
+    for (has_down_for, lasts_s) in [(true, 9), (false, 180)] {
         let mut resources = list(has_down_for);
-        let world = World::at_version(version);
-        let mut on_call = OnCall::in_world(world, to(&["pager"]), resources.clone());
+        let mut on_call = OnCall::in_world(World::new(), to(&["pager"]), resources.clone());
         on_call.break_(&["default/pages/jobs"]);
         on_call.run(80);
         on_call.break_(&[]);
@@ -59,9 +56,9 @@ fn edit_does_not_delay_the_page_of_a_recurrence() {
         on_call.world.put(resources);
 
         on_call.run(lasts_s / 3 - 1);
-        assert_eq!(keys_at_pager(&on_call).len(), 1, "{version}, {has_down_for}");
+        assert_eq!(keys_at_pager(&on_call).len(), 1, "{has_down_for}");
         on_call.run(4);
-        assert_eq!(keys_at_pager(&on_call).len(), pages, "{version}, {has_down_for}");
+        assert_eq!(keys_at_pager(&on_call).len(), 2, "{has_down_for}");
     }
 }
 

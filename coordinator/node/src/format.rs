@@ -23,7 +23,7 @@ use redb::backends::FileBackend;
 use crate::history_files::HISTORY_DIR;
 
 /// The format of the data directories that this build writes.
-pub const STORE_FORMAT: u32 = 8;
+pub const STORE_FORMAT: u32 = 9;
 /// The database in a data directory.
 pub const STATE_FILE: &str = "coordinator.redb";
 const FORMAT_FILE: &str = "format";

@@ -7,9 +7,9 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[3]
 TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
-OLDER_RELEASES = ("4742b6e", "46b040b8", "1382bee7", "35de8dd3", "c84a47ea", "b1f8c337")
+OLDER_RELEASES = ("4742b6e", "46b040b8", "1382bee7", "35de8dd3", "c84a47ea", "b1f8c337", "6828808a")
 # Members of earlier commits cannot run beside the working tree.
-LAST_RELEASE = "6828808a"
+LAST_RELEASE = "03790376"
 
 
 def git(*arguments: str) -> subprocess.CompletedProcess[bytes]:

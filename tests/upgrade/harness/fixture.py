@@ -22,7 +22,7 @@ from scripting.waiting import Failure, require, wait_for
 from . import builds
 from .cluster import MEMBERS, PROBERS, SERVICES_PORT, Cluster, Json
 from .services import Services
-from .workload import Workload
+from .workload import RESOURCES, Workload
 
 HERE = Path(__file__).resolve().parent.parent
 # Tests do not listen on this address, so servers that run on a fixture reach nothing there.
@@ -77,6 +77,8 @@ class Maker:
         if self.workload.offers("explain", "scenario.spec.targets.hosts"):
             self.add_records_since_0_6()
             self.add_misread_revocations()
+        if self.workload.offers("validate", "-f", str(RESOURCES / "until-0.7.0.yaml")):
+            self.workload.apply("until-0.7.0.yaml")
         self.add_access()
         cluster.must("cluster", "backup", "out/cluster.backup")
         self.capture_member("member-stopped", SIGTERM)

@@ -15,7 +15,7 @@ from .workload import Workload
 from .writer import Writer
 
 # The working tree has at least this command version.
-COMMAND_VERSION_MIN = 7
+COMMAND_VERSION_MIN = 8
 RESOURCE_KINDS = ("probes", "slos", "receivers", "routes", "scenarios")
 
 

@@ -8,7 +8,7 @@ use probity_proto::v1::*;
 use prost::Message;
 
 use crate::pair_key;
-use crate::state::{Rule, State};
+use crate::state::State;
 
 /// How many run details are kept per check and prober.
 pub(crate) const KEPT: usize = 4;
@@ -73,9 +73,8 @@ pub(crate) fn keep(state: &mut State, a: &AssignmentRecord, row: &ReportRow) {
     if row.details.is_empty() {
         return;
     }
-    let http_status = if state.follows(Rule::HttpStatus) { row.http_status } else { 0 };
     let Some(voter) = state.voters.get_mut(&pair_key(&a.check, &a.prober)) else { return };
-    voter.http_status = http_status;
+    voter.http_status = row.http_status;
     // A list that doubles would stay half empty.
     voter.details.reserve_exact(row.details.len());
     voter.details.extend(row.details.iter().map(pack));

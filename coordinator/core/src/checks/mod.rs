@@ -11,7 +11,6 @@ mod electorate;
 pub(crate) mod endpoint;
 pub(crate) mod failures;
 pub(crate) mod job_schedule;
-mod last_release;
 pub mod looks;
 pub(crate) mod older_documents;
 pub mod pace;

@@ -24,7 +24,7 @@ pub(super) fn keep(voter: &mut VoterRecord, span: &SlotSpan<'_>, row: Option<&Re
 }
 
 /// The runs that a series lacks once `span` is counted, oldest first.
-pub(super) fn find_new<'a>(
+fn find_new<'a>(
     voter: &VoterRecord,
     span: &SlotSpan<'a>,
     row: Option<&'a ReportRow>,
@@ -131,11 +131,18 @@ mod tests {
     use probity_proto::slots;
 
     use super::*;
-    use crate::checks::{last_release, votes};
+    use crate::checks::votes;
 
     const INTERVAL_US: i64 = 30_000_000;
 
     type Writer = fn(&mut VoterRecord, &SlotSpan<'_>, Option<&ReportRow>);
+
+    /// Writes a series as releases up to 0.6.0 have stored it.
+    fn keep_with_outcomes(voter: &mut VoterRecord, span: &SlotSpan<'_>, row: Option<&ReportRow>) {
+        for run in find_new(voter, span, row) {
+            series::push(&mut voter.series, run);
+        }
+    }
 
     /// The vote after each run. `.` and `x` are planned runs, and `,` and `y` are extra ones.
     fn replay(a: &AssignmentRecord, marks: &str, write: Writer) -> Vec<VoterRecord> {
@@ -170,7 +177,7 @@ mod tests {
         let marks = format!("..x.xyy,yx,{}xyx{}", ".".repeat(30), ".".repeat(70));
 
         let once = replay(&a, &marks, keep);
-        let twice = replay(&a, &marks, last_release::keep_series);
+        let twice = replay(&a, &marks, keep_with_outcomes);
 
         for (once, twice) in once.iter().zip(&twice) {
             let mut expected = Vec::from_iter(series::runs(&twice.series));

@@ -13,8 +13,8 @@ use probity_proto::v1::*;
 use super::assign::{self, SlotSpan};
 use super::conversions::{load_outcome, load_streaks, store_verdict};
 use super::zones::record;
-use super::{failures, last_release, recency, results, series, verdict, witnesses};
-use crate::state::{Rule, State};
+use super::{failures, recency, results, series, verdict, witnesses};
+use crate::state::State;
 use crate::{number_key, pair_key, pair_prefix};
 
 /// How many outcomes are kept per check and prober.
@@ -36,7 +36,6 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>, row: Option<&Repo
     let key = pair_key(&a.check, &a.prober);
     let is_late = witnesses::is_late(state, a, span.first_n);
     let is_stale = a.stale && state.assignments.get(&number_key(a.id)).is_some_and(|a| a.stale);
-    let keeps_outcomes_once = state.follows(Rule::OutcomesOnce);
     if state.voters.get(&key).is_none() {
         state.voters.put(VoterRecord {
             check: a.check.clone(),
@@ -50,11 +49,7 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>, row: Option<&Repo
     if span.last_us() < voter.last_at_us {
         return witnesses::on_former_slots(state, span);
     }
-    if keeps_outcomes_once {
-        series::keep(voter, span, row);
-    } else {
-        last_release::keep_series(voter, span, row);
-    }
+    series::keep(voter, span, row);
     keep_results(voter, span);
     if let Some(ended) = failures::note_end(voter, span, &rule) {
         state.current.ended_failures.push((a.check.clone(), ended));

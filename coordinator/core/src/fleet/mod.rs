@@ -279,8 +279,8 @@ pub(crate) fn change(state: &mut State, op: &FleetChange) {
                 && zone::is_for_faults_only(p)
                     == hello.capabilities.iter().any(|c| c.name == zone::FAULTS_ONLY)
                 && offers::usable(&p.capabilities).eq(offers::usable(&hello.capabilities))
-                && placing_capabilities(state, &p.capabilities)
-                    == placing_capabilities(state, &hello.capabilities)
+                && ranking::needed_capabilities(&p.capabilities)
+                    == ranking::needed_capabilities(&hello.capabilities)
         };
         relabelled |= old.is_some_and(|p| !same(p));
         if old.is_none_or(|p| !p.alive) {
@@ -398,13 +398,4 @@ fn join(state: &mut State, hello: &ProberHello) {
         blindness::on_return(state, &hello.name);
         events::record(state, "prober", "", &format!("Prober/{}", hello.name), message.to_owned());
     }
-}
-
-/// The capabilities whose change causes a new placement.
-fn placing_capabilities(state: &State, all: &[Capability]) -> Vec<&'static str> {
-    let mut names = ranking::needed_capabilities(all);
-    if !state.follows(crate::state::Rule::HttpOptions) {
-        names.retain(|name| !probity_proto::http_options::CAPABILITIES.contains(name));
-    }
-    names
 }

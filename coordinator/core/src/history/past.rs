@@ -13,7 +13,7 @@ use probity_proto::v1::{EpisodeRecord, PastRunsRecord, TimeRange};
 use super::recorded;
 use super::streaks::{self, Latest, Outcome, Streak};
 use crate::state::alert_source::AlertSource;
-use crate::state::{Rule, State, slos};
+use crate::state::{State, slos};
 
 /// How many settled streaks a check keeps beside those of the failures that are over. So a later
 /// failure does not change what was said about an earlier one.
@@ -96,7 +96,7 @@ fn limit(streaks: &mut Vec<Streak<'_>>, over_us: &[Range<i64>]) -> Vec<Range<i64
 /// Adds the streaks that a check has just settled, and drops those that are no longer needed.
 pub(super) fn keep(state: &mut State, check: &str, settled: &[u8]) {
     let stored = state.past_runs.get(check);
-    if !state.follows(Rule::Periods) || stored.is_none() && settled.is_empty() {
+    if stored.is_none() && settled.is_empty() {
         return;
     }
     let needed = needed_us(state, check);

@@ -56,9 +56,6 @@ rules! {
     /// A game day passes only if its runs exclude a breach, which takes longer. Without
     /// `gameday/measure/older_stores/`, a finished game day would reopen, and lose its result.
     Proof = 5;
-    /// A prober that knows a later state makes the cluster start afresh. Today's rules can count
-    /// fewer revisions in an older log, and that false alarm would cost its runs and game days.
-    Copies = 6;
     /// A probe's written quorum and secrets come from typed fields. The commands of releases up to
     /// 0.5.0 lack them, so without `checks/older_documents.rs` a written quorum would be lost.
     TypedSettings = 6;
@@ -70,33 +67,15 @@ rules! {
     /// `gameday/result/judge/older_stores.rs`, a finished game day would reopen, and lose its
     /// result.
     OneMeasurement = 6;
-
-    /// The streaks of the history have counts, slow runs and excused ones, and outlive their
-    /// settlement. The uptime stores the evaluator's outages.
-    Periods = 7;
+    /// A prober that knows a later state makes the cluster start afresh. Today's rules can count
+    /// fewer revisions in an older log, and that false alarm would cost its runs and game days.
+    Copies = 7;
     /// A check runs on one prober of each node of Kubernetes, and pods that a rollout has replaced
-    /// pass the records of their zone on.
+    /// pass the records of their zone on. As with `Zones`, other assignments would cost the runs
+    /// of an older log.
     Pods = 7;
-    /// A `downFor` alert stores whether recurring failures fired it. No decision reads that.
-    FiringCause = 7;
-    /// The series of a vote omits the outcomes that the vote has elsewhere. No decision reads it.
-    OutcomesOnce = 7;
-    /// Extra runs pause for a suspected rate limit only once the target responds again.
-    PauseAfterOutage = 7;
     /// A fault needs traffic on only one host, and no expectation of a working service counts a
-    /// prober inside the fault. An outage records whether its runs only waited.
+    /// prober inside the fault. Without it, a game day that 0.6.0 has finished would get another
+    /// result.
     Reach = 7;
-    /// A vote stores the HTTP status of its latest run. No decision reads it.
-    HttpStatus = 7;
-    /// Certificate alerts know the host and the lifetime, and a probe with a client certificate has
-    /// a ticket for its expiry.
-    Certificates = 7;
-    /// A prober that announces the newer options of HTTP probes causes a new placement.
-    HttpOptions = 7;
-    /// A check that no prober suited gets the usual time for its first result.
-    FirstPlacement = 7;
-    /// An alert about scattered errors names only the zones that have had one recently.
-    RecentZones = 7;
-    /// After an edit, the length of a recurrence comes from the check's history.
-    RecordedRecurrence = 7;
 }

@@ -77,7 +77,7 @@ pub(crate) fn of_probe_alert(
         Condition::DownForUs(for_us) if is_regional => {
             let outage = down_zones::runs(state, check, *for_us);
             let is_recurring = outage.is_some_and(|runs| runs.good_between > 0);
-            (down(state, Some(is_recurring)), outage)
+            (down(Some(is_recurring)), outage)
         }
         Condition::DownForUs(for_us) => {
             let recurring = returning::failures(state, check, *for_us, returning::Awaited::Counts);
@@ -85,13 +85,13 @@ pub(crate) fn of_probe_alert(
             let outage = recurring.or_else(|| {
                 alert_counts::of_down_check(state, check, Some(alert.failing_since_us))
             });
-            (down(state, Some(is_recurring)), outage)
+            (down(Some(is_recurring)), outage)
         }
         Condition::CertificateExpiresWithinUs(us) => {
-            (expiry(state, certificate::Rule::WithinUs(*us)), None)
+            (expiry(certificate::Rule::WithinUs(*us)), None)
         }
         Condition::OverdueRenewal(owner) => {
-            (expiry(state, certificate::Rule::OverdueRenewal(*owner)), None)
+            (expiry(certificate::Rule::OverdueRenewal(*owner)), None)
         }
         Condition::WarningForUs(_) => {
             let runs = warnings::newest(state, check).cloned().unwrap_or_default();
@@ -109,15 +109,11 @@ pub(crate) fn of_probe_alert(
     found
 }
 
-fn expiry(state: &State, rule: certificate::Rule) -> Problem {
-    let rule = state.follows(Rule::Certificates).then_some(rule);
-    Problem::Certificate(Certificate { rule, ..Certificate::default() })
+fn expiry(rule: certificate::Rule) -> Problem {
+    Problem::Certificate(Certificate { rule: Some(rule), ..Certificate::default() })
 }
 
-fn down(state: &State, is_recurring: Option<bool>) -> Problem {
-    if !state.follows(Rule::FiringCause) {
-        return Problem::Down(Down::default());
-    }
+fn down(is_recurring: Option<bool>) -> Problem {
     Problem::Down(Down { is_recurring })
 }
 
@@ -131,7 +127,7 @@ fn has_stayed_down(state: &State, check: &str, for_us: u64) -> bool {
 
 /// Gathers the evidence for an outage of one check that is over.
 pub(crate) fn of_past_outage(state: &State, alert: &AlertRecord, runs: BadRuns) -> Found {
-    let mut found = gather(state, alert, down(state, None), Some(runs));
+    let mut found = gather(state, alert, down(None), Some(runs));
     let checks = subjects::checks_of(state, &alert.namespace, alert.source());
     // A vote describes only its newest bad run, which can belong to a later outage.
     let saw_it = |v: &VoterRecord| (runs.first_us..=runs.last_us).contains(&v.last_bad_at_us);

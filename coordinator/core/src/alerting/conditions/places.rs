@@ -11,7 +11,7 @@ use super::probe_alerts::slow_zones::SlowZones;
 use crate::checks::verdict::{self, RECENT_INTERVALS};
 use crate::checks::zones::evaluation::Evaluation;
 use crate::slo::bad_runs;
-use crate::state::{Rule, State};
+use crate::state::State;
 
 /// Adds both lists to what the probers of `checks` have observed.
 pub(super) fn add(
@@ -47,8 +47,7 @@ pub(super) fn add(
                     || limit_us.is_some_and(|limit_us| was_slow_recently(&evaluation, a, limit_us))
             };
             let seeing = evaluation.counted_zones.iter().filter(|counted| {
-                let is_recent =
-                    !state.follows(Rule::RecentZones) || counted.voters.iter().any(goes_on);
+                let is_recent = counted.voters.iter().any(goes_on);
                 counted.fails() || had_errors(&counted.zone.name) && is_recent
             });
             failing.extend(seeing.map(|counted| counted.zone.name.clone()));

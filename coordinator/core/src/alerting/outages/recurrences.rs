@@ -25,7 +25,7 @@ use crate::checks::zones::evaluation::{CountedZone, Evaluation, Pattern};
 use crate::history::recorded;
 use crate::pair_prefix;
 use crate::slo::bad_runs;
-use crate::state::{Rule, State};
+use crate::state::State;
 use crate::table::Record;
 
 /// A recurrence lasts after three times `downFor`. It also needs six rounds of runs, or three
@@ -102,10 +102,6 @@ pub(super) fn lasting(state: &State, outage: &OutageRecord) -> Option<BadRuns> {
         // An edit, or the restart of a prober, begins its streak anew.
         if check.verdict() != Verdict::Down {
             return None;
-        }
-        if !state.follows(Rule::RecordedRecurrence) {
-            let period = newest_period(state, outage, episode, length_us);
-            return period.filter(|runs| runs.good_between == 0);
         }
         return recorded_outage(state, outage, check, length_us);
     }

@@ -21,15 +21,13 @@ use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use prost::Message as _;
 
-use crate::fleet::rebalance;
 use crate::gameday;
-use crate::ranking::NODE_LABEL;
 use crate::refusal::refused;
 use crate::state::{State, audit};
 
 /// The newest command version that this build understands. A cluster can use a version only if
 /// every member understands it.
-pub const COMMAND_VERSION: u32 = 7;
+pub const COMMAND_VERSION: u32 = 8;
 /// The command version of the last release, the oldest that may run beside this build.
 pub const LAST_RELEASE_VERSION: u32 = COMMAND_VERSION - 1;
 
@@ -102,9 +100,5 @@ pub(crate) fn migrate(state: &mut State, version: u32) {
     meta.unaligned_members = members;
     older_stores::complete(state, before);
     failed_revocations::complete(state);
-    if state.probers.iter().any(|prober| prober.labels.contains_key(NODE_LABEL)) {
-        // The last release could give a check two probers of one node.
-        rebalance::place_all(state);
-    }
     gameday::abort_for_upgrade(state);
 }

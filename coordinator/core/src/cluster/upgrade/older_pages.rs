@@ -1,4 +1,4 @@
-//! Resolves the pages that only the rules of a release up to 0.5.0 have sent (rule R4).
+//! Resolves the pages that only the rules of a release up to 0.6.0 have sent (rule R4).
 //!
 //! Today's rules may not fire an alert at the end of an older log, or give it another number. But
 //! the log also has each delivery, with the episode's id, from which a pager's key follows. A row
@@ -45,8 +45,8 @@ pub(super) fn note(state: &mut State, effect: &EffectDone) {
     });
 }
 
-/// What the older release began the key of an episode with. 0.5.0 included the time at which the
-/// alert fired, which is known only if today's rules fire that alert too, under any number.
+/// What the older release began the key of an episode with. From 0.5.0 on, that has the time at which
+/// the alert fired, which is known only if today's rules fire that alert too, under any number.
 fn key_prefix(state: &State, episode: &str) -> Option<String> {
     if state.follows(Rule::KeysNameTime) {
         let (alert, _) = episode.rsplit_once('#')?;

@@ -16,6 +16,7 @@ use crate::alerting::incidents::migration;
 use crate::alerting::{self, AlertSource, HasSource};
 use crate::checks::older_documents;
 use crate::fleet::{older_probers, push, rebalance, service_names};
+use crate::ranking::NODE_LABEL;
 use crate::slo::recount;
 use crate::state::{State, desired_changes};
 use crate::table::{Record, pair_prefix};
@@ -24,9 +25,9 @@ use crate::table::{Record, pair_prefix};
 /// and a prober with a later revision would raise `ProbityWentBack`.
 const REVISION_JUMP: u64 = 1 << 20;
 
-/// Whether the state has the command version of a release up to 0.5.0.
+/// Whether the state has the command version of a release up to 0.6.0.
 fn is_older(state: &State) -> bool {
-    matches!(state.meta().version, 1..=5)
+    matches!(state.meta().version, 1..=6)
 }
 
 /// Gives the records of an older release today's shape.
@@ -78,7 +79,7 @@ pub(super) fn plan_again(state: &mut State) {
     older_pages::resolve_noted(state);
     state.meta_mut().desired_revision += REVISION_JUMP;
     desired_changes::mark_all_changed(state);
-    if state.meta().version == 5 {
+    if state.meta().version >= 5 {
         return;
     }
     if state.meta().version == 4 {
@@ -114,6 +115,10 @@ pub(super) fn complete(state: &mut State, before: u32) {
         if state.checks.iter().any(service_names::applies_to) {
             rebalance::place_all(state);
         }
+    }
+    // 0.6.0 could give a check two probers of one node.
+    if gained.contains(&7) && state.probers.iter().any(|p| p.labels.contains_key(NODE_LABEL)) {
+        rebalance::place_all(state);
     }
 }
 

@@ -11,7 +11,7 @@ use crate::checks::recency::{self, RECENT_MIN_US};
 use crate::checks::zones::record;
 use crate::checks::{self, assign, prober_state, verdict};
 use crate::fleet::placement;
-use crate::state::{Rule, State};
+use crate::state::State;
 use crate::{maintenance, pair_key, pair_prefix};
 
 const ERROR_BYTES_MAX: usize = 256;
@@ -61,13 +61,13 @@ pub(super) fn find(state: &State, check: &CheckRecord) -> Option<BlindCheckRecor
 /// stays as it is until then, because another cause would page for the repair.
 fn is_just_placed(state: &State, check: &CheckRecord) -> bool {
     let open = assign::of_check(state, &check.check).filter(|a| a.until_us == 0);
-    state.follows(Rule::FirstPlacement)
-        && match open.map(|a| a.from_us).min() {
-            Some(placed_us) => state.now() < recency::expiry_us(check, placed_us),
-            None => state.probers.iter().any(|prober| {
-                prober.alive && state.now() < recency::expiry_us(check, prober.since_us)
-            }),
-        }
+    match open.map(|a| a.from_us).min() {
+        Some(placed_us) => state.now() < recency::expiry_us(check, placed_us),
+        None => state
+            .probers
+            .iter()
+            .any(|prober| prober.alive && state.now() < recency::expiry_us(check, prober.since_us)),
+    }
 }
 
 /// What the placement or a prober says about a cause.

@@ -9,7 +9,6 @@ pub(crate) mod extra_runs;
 pub(super) mod fast_guards;
 pub(super) mod interruptions;
 pub mod lanes;
-mod last_release;
 pub(super) mod late;
 mod limit_test;
 pub(super) mod observe;

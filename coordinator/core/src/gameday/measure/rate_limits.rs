@@ -15,7 +15,6 @@ use probity_proto::times::SECOND_US;
 use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
 
-use super::last_release::rate_limits as last_release;
 use super::limit_test::{Change, Counts, allowances, failures, may_alert};
 use super::{down_time, extra_runs, step_runs};
 use crate::checks::zones::excuses;
@@ -24,8 +23,8 @@ use crate::gameday::clocks::{self, Clock};
 use crate::gameday::faults::undo;
 use crate::gameday::timeline::{Event, note};
 use crate::gameday::traces;
+use crate::state::State;
 use crate::state::facts::Moment;
-use crate::state::{Rule, State};
 
 /// The least length of the pause, and the time that the failures get to return. Most windows of a
 /// rate limit last a minute at most.
@@ -53,9 +52,6 @@ pub(in crate::gameday) fn is_suspected(
     day: &GameDayRecord,
     plan: &GameDayPlan,
 ) -> bool {
-    if !state.follows(Rule::PauseAfterOutage) {
-        return last_release::is_suspected(state, day, plan);
-    }
     let untested = allowances(day).filter(|(_, own)| own.limit_test() == LimitTest::None);
     let mut all = untested.filter_map(|(probe, _)| Runs::of(state, day, plan, probe));
     all.any(|runs| runs.is_suspect() && runs.failed_until_us() > state.now() - SETTLE_US)
@@ -88,7 +84,6 @@ pub(in crate::gameday) fn advance(
         return;
     }
     let now = state.now();
-    let next = if state.follows(Rule::PauseAfterOutage) { next } else { last_release::next };
     let changes = allowances(day).filter_map(|(probe, old)| {
         Some((probe.clone(), next(state, day, plan, probe, old, deadline_us)?))
     });

@@ -7,7 +7,6 @@
 //! The sweep *settles* the older ones (`settle.rs`) into sums and outages (`times.rs`), which go
 //! into the segments. A reader settles a copy of the rest.
 
-mod last_release;
 mod outages;
 mod results;
 mod settle;

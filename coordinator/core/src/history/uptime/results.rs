@@ -11,7 +11,7 @@ use crate::checks::assign::{self, SlotSpan};
 use crate::history::records::{ensure_record, probe_of};
 use crate::history::streaks::{Latest, Outcome, Streak};
 use crate::maintenance;
-use crate::state::{Rule, State};
+use crate::state::State;
 
 /// With more ended streaks, the older half is settled at once. This limits the work for a row.
 const STREAKS_MAX: usize = 96;
@@ -71,13 +71,12 @@ pub(crate) fn take_back(state: &mut State, a: &AssignmentRecord, from_us: i64) {
 
 fn add(state: &mut State, span: &SlotSpan<'_>, outcome: Outcome) {
     let a = span.assignment;
-    let is_current = state.follows(Rule::Periods);
-    if outcome == Outcome::Excused && !is_current || !ensure_record(state, &a.check) {
+    if !ensure_record(state, &a.check) {
         return;
     }
     let Some(record) = state.open_history.get(&a.check) else { return };
     let prober = state.probers.get(&a.prober);
-    let mut new = Streak {
+    let new = Streak {
         prober: a.prober.as_bytes(),
         label: prober.and_then(|p| p.labels.get(zone::LABEL)).map_or(&[], String::as_bytes),
         zone: prober.map_or("", zone::of).as_bytes(),
@@ -88,9 +87,6 @@ fn add(state: &mut State, span: &SlotSpan<'_>, outcome: Outcome) {
         last_us: span.last_us(),
         until_us: span.last_us().saturating_add_unsigned(a.interval_us),
     };
-    if !is_current {
-        new = super::last_release::without_counts(new);
-    }
     let mut latest = Latest::read(&record.timeline);
     let mut surplus_us = None;
     if latest.add(new) {

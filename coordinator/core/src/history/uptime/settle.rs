@@ -8,7 +8,6 @@ use probity_evaluator::timeline::{self, GAP_US_MAX, Timeline};
 use probity_proto::times::{HOUR_US, MINUTE_US};
 use probity_proto::v1::OpenHistoryRecord;
 
-use super::last_release;
 use super::outages::Outages;
 use super::times::{DownSpan, TimeCell, Times};
 use crate::history::coding::{put_field, take_field};
@@ -16,7 +15,7 @@ use crate::history::open::ZONES_MAX;
 use crate::history::past;
 use crate::history::streaks::{self, Latest, Outcome, Streak};
 use crate::history::tier::Tier;
-use crate::state::{Rule, State};
+use crate::state::State;
 
 /// For this long and two intervals, another prober can add its results, or turn out to be sick.
 const OPEN_US: i64 = 15 * MINUTE_US;
@@ -108,15 +107,11 @@ pub(super) fn settle(state: &mut State, check: &str, until_us: i64) {
 
 /// A deleted check drops all its streaks, which `i64::MAX` stands for.
 fn settle_and_drop(state: &mut State, check: &str, until_us: i64, dropped_until_us: i64) {
-    let is_current = state.follows(Rule::Periods);
     let Some(record) = state.open_history.get_mut(check) else { return };
     let mut latest = Latest::read(&record.timeline);
     let dropped = streaks::write(latest.streaks.iter().filter(|s| s.until_us <= dropped_until_us));
     if !latest.streaks.is_empty() && until_us > latest.settled_us {
-        let mut counted = Counted::of(&latest);
-        if !is_current {
-            counted.outages = last_release::outages(&counted.streaks, &counted.standing);
-        }
+        let counted = Counted::of(&latest);
         let mut tiers = read_tiers(&record.times);
         for (tier, times) in Tier::ALL.into_iter().zip(&mut tiers) {
             count(times, tier, &counted, latest.settled_us..until_us);
@@ -296,7 +291,6 @@ mod tests {
 
     fn settled(record: OpenHistoryRecord, until_us: i64) -> OpenHistoryRecord {
         let mut state = State::new();
-        state.meta_mut().version = Rule::Periods.version();
         state.open_history.put(record);
         settle(&mut state, "", until_us);
         state.open_history.get("").expect("the record").clone()

@@ -17,20 +17,19 @@ use super::evidence::{Evidence, certificate_expires_us};
 use crate::alerting::alerts::definitions::probe_spec;
 use crate::checks::assign;
 use crate::slo::ledger::NEVER;
-use crate::state::{Rule, State};
+use crate::state::State;
 
 const CLIENT_RULE: &str = "client-certificate";
 /// Enough for the name of a host or of a secret.
 const SOURCE_CHARS_MAX: usize = 255;
 
 /// The ticket for the expiry of a probe's client certificate. A written rule keeps its name.
-pub(super) fn client_rule(state: &State, probe: &ProbeSpec) -> Option<ProbeAlert> {
+pub(super) fn client_rule(probe: &ProbeSpec) -> Option<ProbeAlert> {
     let kind = probe.kind.as_ref()?.kind.as_ref()?;
     let http = if let Kind::Http(http) = kind { Some(http) } else { None };
     let token_tls = http.into_iter().flat_map(HttpCheck::own_token_tls);
     let mut all = token_tls.chain(kind.description().tls_use().options);
     let has_rule = all.any(|tls| !tls.client_certificate_secret_ref.is_empty())
-        && state.follows(Rule::Certificates)
         && probe.alerts.iter().all(|rule| rule.name != CLIENT_RULE);
     if !has_rule {
         return None;
@@ -45,7 +44,7 @@ pub(super) fn client_rule(state: &State, probe: &ProbeSpec) -> Option<ProbeAlert
 /// The written rules of a check, and the one for its client certificate.
 pub(super) fn all_rules(state: &State, check: &str) -> Vec<ProbeAlert> {
     let Some(probe) = probe_spec(state, check) else { return Vec::new() };
-    probe.alerts.iter().cloned().chain(client_rule(state, probe)).collect()
+    probe.alerts.iter().cloned().chain(client_rule(probe)).collect()
 }
 
 /// The certificates of a run, if a rule of its check needs them.
@@ -59,9 +58,9 @@ pub(super) fn of_run(
         matches!(rule.condition, Some(CertificateExpiresWithinUs(_) | OverdueRenewal(_)))
     };
     let is_watched = |probe: &ProbeSpec| {
-        probe.alerts.iter().any(is_about_certificates) || client_rule(state, probe).is_some()
+        probe.alerts.iter().any(is_about_certificates) || client_rule(probe).is_some()
     };
-    if !state.follows(Rule::Certificates) || !probe_spec(state, &a.check).is_some_and(is_watched) {
+    if !probe_spec(state, &a.check).is_some_and(is_watched) {
         return Vec::new();
     }
     // Probers up to 0.6.0 report only the time.

@@ -45,7 +45,7 @@ pub(crate) fn rule_names(state: &State, namespace: &str, probe: &str) -> Option<
     let resource =
         state.resources.get(&resource_key(ResourceKind::Probe.name(), namespace, probe))?;
     let Some(Spec::Probe(spec)) = &resource.spec else { return None };
-    let of_client = certificates::client_rule(state, spec);
+    let of_client = certificates::client_rule(spec);
     Some(spec.alerts.iter().chain(&of_client).map(|alert| alert.name.clone()).collect())
 }
 

@@ -153,9 +153,7 @@ pub(in crate::gameday) fn measure(
     if let Some(doubt) = rate_limits::doubt(day) {
         let is_doubted = |m: &Measured| !m.ok && m.kind() != MeasuredKind::Check;
         // The test concerns the last step. An earlier step that has failed stays failed.
-        let last = clocks::of_step(state, plan, "")
-            .pop()
-            .filter(|_| state.follows(Rule::PauseAfterOutage));
+        let last = clocks::of_step(state, plan, "").pop();
         let first = last.map_or(0, |clock| clock.entries.start);
         let mark = |line: Line| {
             if is_doubted(&line.measured) && line.position >= first {
