@@ -22,6 +22,7 @@ pub mod fleet;
 pub mod gameday;
 pub mod history;
 pub mod maintenance;
+mod migrations;
 pub mod notes;
 mod offers;
 mod ranking;

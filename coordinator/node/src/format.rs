@@ -7,7 +7,7 @@
 //!
 //! 1. The store is copied, and the copy gets its final name when it is complete.
 //! 2. The new number is written. The store is untouched until then.
-//! 3. The replica converts the files in transactions (`replica/src/store/migrate.rs`).
+//! 3. The replica converts the files in transactions (`replica/src/store/migrations/`).
 
 use std::fs::{self, File};
 use std::io::{self, Write};

@@ -9,7 +9,7 @@ mod errors;
 mod files;
 mod load;
 mod log_files;
-mod migrate;
+mod migrations;
 mod packing;
 mod raft_storage;
 pub(crate) mod tables;

@@ -28,7 +28,7 @@ use crate::gameday::launch;
 use crate::refusal::refused;
 use crate::resources::{self, discovery, windows};
 use crate::state::{CurrentCommand, State, audit, desired_changes, events, log_gap, requests};
-use crate::{bounds, drills, gameday, history};
+use crate::{bounds, drills, gameday, history, migrations};
 
 /// Applies the command at `index` of the log. It never fails: a refusal is a result, too.
 pub fn apply(state: &mut State, index: u64, command: &Command) -> CommandResult {
@@ -49,7 +49,7 @@ pub fn apply(state: &mut State, index: u64, command: &Command) -> CommandResult 
     let before = state.now();
     let pass_goes_on = matches!(command.op, Some(Op::Tick(_)));
     state.current = CurrentCommand { pass_goes_on, ..CurrentCommand::default() };
-    upgrade::older_stores::convert(state);
+    migrations::convert(state);
     if command.time_us > before {
         state.meta_mut().time_us = command.time_us;
         log_gap::note(state, before);
@@ -242,7 +242,7 @@ fn follow_alerts(state: &mut State) {
 }
 
 fn effects_done(state: &mut State, done: &[EffectDone]) {
-    upgrade::older_stores::on_effects_done(state, done);
+    migrations::on_effects_done(state, done);
     alerting::outbox::on_effects_done(state, done);
     drills::notices::on_effects_done(state, done);
 }

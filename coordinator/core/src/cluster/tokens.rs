@@ -49,7 +49,7 @@ pub fn paired<'s>(state: &'s State, id: &str) -> Option<&'s TokenRecord> {
 }
 
 /// Revokes a token, and its paired token.
-pub(super) fn revoke(state: &mut State, id: &str) {
+pub(crate) fn revoke(state: &mut State, id: &str) {
     let now = state.now();
     let mut ids = vec![id.to_owned()];
     let valid = paired(state, id).filter(|other| other.revoked_at_us == 0);

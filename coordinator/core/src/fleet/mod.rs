@@ -22,7 +22,6 @@ pub(crate) mod extra_runs;
 mod flapping;
 pub mod lineage;
 pub(crate) mod lost_slots;
-pub(crate) mod older_probers;
 mod older_stores;
 mod older_unanswered;
 pub(crate) mod outliers;

@@ -9,8 +9,7 @@ use std::collections::BTreeSet;
 use probity_proto::v1::*;
 
 use super::comparison::{ALONE_MIN, OTHERS_MIN, compare_votes, is_spared};
-use super::older_probers;
-use super::prober_health;
+use super::{older_unanswered, prober_health};
 use crate::checks::{assign, prober_state};
 use crate::pair_key;
 use crate::state::{Rule, State, events, hosts};
@@ -44,7 +43,7 @@ pub(crate) fn compare_suspects(state: &mut State, turned: &BTreeSet<String>) {
     let is_older = !state.follows(Rule::Placement);
     for name in suspects {
         if is_older && (has_zones || state.probers.get(&name).is_some_and(|p| p.unanswered)) {
-            older_probers::follow_answers(state, &name);
+            follow_answers(state, &name);
         }
         let Some(prober) = state.probers.get(&name).filter(|p| p.alive).cloned() else { continue };
         let compared = compare_votes(state, &name);
@@ -82,5 +81,19 @@ fn update(state: &mut State, mut prober: ProberRecord, since_us: i64, reason: St
     for (check, failed_us) in Vec::from_iter(failing.map(|v| (v.check.clone(), v.failing_since_us)))
     {
         prober_health::recount_since_onset(state, &check, &name, since_us.max(failed_us));
+    }
+}
+
+/// Decides, as 0.5.0 did, whether a prober is sick because no host responds to it.
+fn follow_answers(state: &mut State, name: &str) {
+    let Some(prober) = state.probers.get(name).filter(|p| p.alive).cloned() else { return };
+    if prober.unanswered {
+        if older_unanswered::has_ended(state, &prober) {
+            let prober = ProberRecord { unanswered: false, ..prober };
+            prober_health::update_sickness(state, prober, 0, String::new());
+        }
+    } else if let Some(found) = older_unanswered::find(state, &prober) {
+        let prober = ProberRecord { unanswered: true, ..prober };
+        prober_health::update_sickness(state, prober, found.since_us, found.to_string());
     }
 }

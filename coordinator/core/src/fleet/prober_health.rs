@@ -46,7 +46,7 @@ pub(crate) fn on_self_check(state: &mut State, op: &ProberSickness) {
 /// If the prober has just become sick or recovered, records an event and updates the verdicts of
 /// its checks. A new sickness also opens an alert, and changes the runs since `since_us` to missed.
 /// A recovery resolves that alert.
-pub(super) fn update_sickness(
+pub(crate) fn update_sickness(
     state: &mut State,
     mut prober: ProberRecord,
     since_us: i64,

@@ -5,10 +5,10 @@
 //! A rolling upgrade works only from the last release, so the core has two sets of rules: that
 //! release's, and today's. Once a rule's command version is released, remove the `Rule`, the code
 //! of the old behaviour, its `last_release` files and its recorded logs. The data of older releases
-//! still opens: `cluster/upgrade/older_stores.rs` converts its records, and the last entries of its
-//! log are replayed under today's rules.
+//! still opens: `migrations/` converts its records, and the last entries of its log are applied
+//! under the rules that remain.
 //!
-//! Keep an old rule only if that replay would otherwise lose user data, or leave a page open. Write
+//! Keep an old rule only if that replay would otherwise lose data, a page or a revocation. Write
 //! that reason beside the rule, and test it in `coordinator/core/tests/older_stores.rs`. Move the
 //! rule's code from `last_release` to a module whose name begins with `older_`.
 

@@ -5,7 +5,7 @@
 //! stages decide about it.
 
 pub(crate) mod catalog;
-pub(super) mod decisions;
+pub(crate) mod decisions;
 pub(crate) mod definitions;
 pub(super) mod episodes;
 pub mod failure;
@@ -16,6 +16,6 @@ pub(crate) mod observations;
 mod permit;
 pub(crate) mod regional;
 pub(super) mod retention;
-pub(super) mod timeline;
+pub(crate) mod timeline;
 
 pub(crate) use episodes::{add_labels, record_ended_ticket};

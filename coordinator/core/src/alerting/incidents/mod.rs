@@ -7,7 +7,6 @@
 
 pub(super) mod coverage;
 pub(crate) mod joining;
-pub(crate) mod migration;
 pub mod news;
 mod together;
 pub(crate) mod topics;

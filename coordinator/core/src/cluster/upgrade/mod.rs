@@ -8,22 +8,17 @@
 //! Until then, no record gets a new field, so that a member can return to the old release.
 //! The members' states may still differ in texts. So they take the leader's
 //! state once, and from there on their hashes must be equal
-//! ([`crate::cluster::state_differences`]). `older_stores.rs` takes over the state of a release
-//! before the last one.
+//! ([`crate::cluster::state_differences`]). `migrations/` converts the records.
 
-mod failed_revocations;
 mod last_release;
-mod older_pages;
-pub(crate) mod older_stores;
-mod older_zones;
 
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use prost::Message as _;
 
-use crate::gameday;
 use crate::refusal::refused;
 use crate::state::{State, audit};
+use crate::{gameday, migrations};
 
 /// The newest command version that this build understands. A cluster can use a version only if
 /// every member understands it.
@@ -90,15 +85,14 @@ pub(crate) fn set_version(
 
 /// Converts the state from its command version to the newer `version`.
 pub(crate) fn migrate(state: &mut State, version: u32) {
-    older_stores::convert(state);
-    older_stores::plan_again(state);
+    migrations::convert(state);
+    migrations::plan_again(state);
     let before = state.meta().version;
     let members = state.members.iter().map(|m| m.id).collect();
     let meta = state.meta_mut();
     meta.version = version;
     meta.is_converted = false;
     meta.unaligned_members = members;
-    older_stores::complete(state, before);
-    failed_revocations::complete(state);
+    migrations::complete(state, before);
     gameday::abort_for_upgrade(state);
 }

@@ -1,5 +1,4 @@
-//! Converts the alerts of a store of 0.1.0 (rule R16), which has texts instead of facts, and no
-//! incidents.
+//! Converts the alerts of a store of 0.1.0, which has texts instead of facts, and no incidents.
 //!
 //! An episode that this release opened has no evidence, and keeps its texts whole. One that a later
 //! release opened beside it has both, and loses the texts.
@@ -17,7 +16,7 @@ use crate::state::State;
 use crate::table::{Key, Record, pair_prefix};
 
 /// Gives all alerts and episodes their typed form, as far as their stored facts allow.
-pub(crate) fn type_alerts(state: &mut State) {
+pub(super) fn type_alerts(state: &mut State) {
     for key in state.alerts.iter().map(Record::key).collect::<Vec<Key>>() {
         if let Some(alert) = state.alerts.get_mut(&key) {
             alert.source = Some(alert.source().record());
@@ -64,7 +63,7 @@ fn stored_timeline(state: &State, episode: &EpisodeRecord) -> Vec<EpisodeEvent> 
 
 /// Gives each episode an incident: that of an earlier episode with the same topic and outage, or
 /// else its own.
-pub(crate) fn form_incidents(state: &mut State) {
+pub(super) fn form_incidents(state: &mut State) {
     let mut episodes: Vec<&EpisodeRecord> = state.episodes.iter().collect();
     episodes.sort_unstable_by_key(|episode| episode.number);
     let mut members: BTreeMap<u64, Vec<&EpisodeRecord>> = BTreeMap::new();

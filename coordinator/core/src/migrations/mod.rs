@@ -1,23 +1,28 @@
-//! Takes over the state of a release before the last one (rule R16).
+//! Converts what earlier releases have stored, so that the other modules see only today's form.
 //!
-//! No member of such a release runs beside this build, so its rules are gone. Its records are
-//! converted before the first command, and the end of its log is then applied under today's rules.
+//! Most conversions wait until the command version is raised, because a member may return to the
+//! last release until then. Only the records of releases up to 0.3.0 are converted before the first
+//! command. The end of an older log is applied under the rules that remain (`state/rules.rs`).
 //! The members may have saved at different entries, so their states can differ afterwards. As in
 //! each upgrade, they take the leader's state when the command version is raised.
+
+mod episodes;
+mod pages;
+mod probers;
+mod ratios;
+mod revocations;
+mod zones;
 
 use probity_proto::check::CheckName;
 use probity_proto::v1::*;
 
-use super::{older_pages, older_zones};
 use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::built_in::blind;
 use crate::alerting::conditions::slo_alerts;
-use crate::alerting::incidents::migration;
 use crate::alerting::{self, AlertSource, HasSource};
 use crate::checks::older_documents;
-use crate::fleet::{older_probers, push, rebalance, service_names};
+use crate::fleet::{push, rebalance, service_names};
 use crate::ranking::NODE_LABEL;
-use crate::slo::recount;
 use crate::state::{State, desired_changes};
 use crate::table::{Record, pair_prefix};
 
@@ -32,7 +37,7 @@ fn is_older(state: &State) -> bool {
 
 /// Gives the records of an older release today's shape.
 pub(crate) fn convert(state: &mut State) {
-    // The records of 0.4.0 lack only their zones, which `older_zones.rs` adds later.
+    // The records of 0.4.0 lack only their zones, which `zones.rs` adds later.
     if !matches!(state.meta().version, 1..=3) {
         return;
     }
@@ -50,8 +55,8 @@ pub(crate) fn convert(state: &mut State) {
 fn convert_records(state: &mut State) {
     if state.meta().version == 1 {
         date_deliveries(state);
-        migration::type_alerts(state);
-        migration::form_incidents(state);
+        episodes::type_alerts(state);
+        episodes::form_incidents(state);
     }
     if state.meta().version <= 2 {
         slo_alerts::migrate(state);
@@ -66,28 +71,28 @@ pub(crate) fn on_effects_done(state: &mut State, done: &[EffectDone]) {
         return;
     }
     for effect in done {
-        older_pages::note(state, effect);
+        pages::note(state, effect);
     }
 }
 
 /// Decides again what an older release has planned. This waits until the command version is
 /// raised, because the rows at the end of the log name the assignments of that release.
-pub(super) fn plan_again(state: &mut State) {
+pub(crate) fn plan_again(state: &mut State) {
     if !is_older(state) {
         return;
     }
-    older_pages::resolve_noted(state);
+    pages::resolve_noted(state);
     state.meta_mut().desired_revision += REVISION_JUMP;
     desired_changes::mark_all_changed(state);
     if state.meta().version >= 5 {
         return;
     }
     if state.meta().version == 4 {
-        recount::mark_differences(state);
+        ratios::mark_differences(state);
         return;
     }
     forget_failures(state);
-    recount::mark_all(state);
+    ratios::mark_all(state);
     alerting::examine_all(state);
     if state.meta().version > 2 {
         return;
@@ -101,17 +106,17 @@ pub(super) fn plan_again(state: &mut State) {
 
 /// Adds what the records of the command version `before` lack. Call this after the version is
 /// raised. The end of an older log can also raise it to a version that is not the current one.
-pub(super) fn complete(state: &mut State, before: u32) {
+pub(crate) fn complete(state: &mut State, before: u32) {
     let gained = before + 1..=state.meta().version;
     if gained.contains(&6) {
         older_documents::migrate(state);
     }
     if gained.contains(&5) {
-        older_zones::add_zones(state);
+        zones::add_zones(state);
     }
     if gained.contains(&6) {
-        older_probers::end_suspicions(state);
-        older_probers::date_joins(state);
+        probers::end_suspicions(state);
+        probers::date_joins(state);
         if state.checks.iter().any(service_names::applies_to) {
             rebalance::place_all(state);
         }
@@ -120,6 +125,7 @@ pub(super) fn complete(state: &mut State, before: u32) {
     if gained.contains(&7) && state.probers.iter().any(|p| p.labels.contains_key(NODE_LABEL)) {
         rebalance::place_all(state);
     }
+    revocations::complete(state);
 }
 
 /// The release 4742b6e stored when a notification was delivered, but not when it was attempted.

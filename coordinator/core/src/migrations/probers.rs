@@ -1,33 +1,15 @@
-//! The probers of a release up to 0.5.0, and the conversion of their records.
+//! Converts the records of the probers of a release up to 0.5.0.
 //!
 //! These releases did not store when a prober first joined. They also called a prober sick if no
 //! host responded to it, or if it disagreed with its zone. Today only a failed self-check does so.
 
 use probity_proto::v1::ProberRecord;
 
-use super::older_unanswered;
-use super::prober_health::update_sickness;
+use crate::fleet::prober_health::update_sickness;
 use crate::state::{State, invited};
 
-/// Decides whether a prober is sick because no host answers it.
-pub(super) fn follow_answers(state: &mut State, name: &str) {
-    let Some(prober) = state.probers.get(name).filter(|p| p.alive).cloned() else { return };
-    if prober.unanswered {
-        if older_unanswered::has_ended(state, &prober) {
-            update_sickness(state, ProberRecord { unanswered: false, ..prober }, 0, String::new());
-        }
-    } else if let Some(found) = older_unanswered::find(state, &prober) {
-        update_sickness(
-            state,
-            ProberRecord { unanswered: true, ..prober },
-            found.since_us,
-            found.to_string(),
-        );
-    }
-}
-
 /// Lets each prober vote again whose self-check passes.
-pub(crate) fn end_suspicions(state: &mut State) {
+pub(super) fn end_suspicions(state: &mut State) {
     let is_suspected = |p: &&ProberRecord| p.lonely || p.unanswered;
     for prober in Vec::from_iter(state.probers.iter().filter(is_suspected).cloned()) {
         let lonely_changed_at_us = state.now();
@@ -37,7 +19,7 @@ pub(crate) fn end_suspicions(state: &mut State) {
 }
 
 /// Dates the known probers. An installation's own probers are older than the invited ones.
-pub(crate) fn date_joins(state: &mut State) {
+pub(super) fn date_joins(state: &mut State) {
     for prober in Vec::from_iter(state.probers.iter().filter(|p| p.joined_at_us == 0).cloned()) {
         let joined_at_us = state.now() - i64::from(invited::terms(state, &prober.name).is_none());
         state.put_prober(ProberRecord { joined_at_us, ..prober });
