@@ -268,8 +268,7 @@ fn folders_of_alerting_use_only_lower_levels() {
 
 #[test]
 fn folders_of_game_days_use_only_lower_levels() {
-    // `mod.rs` has the constants that all folders use, so it counts as a helper.
-    assert_core_levels("gameday/", "plan run result measure faults readings");
+    assert_core_levels("gameday/", "mod plan run result measure faults readings");
 }
 
 /// Cargo does not compile a file that no `mod` declares, so the tests in it would never run.

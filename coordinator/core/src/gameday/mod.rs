@@ -5,6 +5,7 @@
 //! faults, keeps them in force for a while, and withdraws them.
 //!
 //! Each folder uses only those after it: `plan`, `run`, `result`, `measure`, `faults`, `readings`.
+//! The files beside them stand below all folders.
 //!
 //! An abort or a halt moves a game day from any phase to undoing. Reaching `maxDuration` during the
 //! steps counts as an abort. After an abort or a halt, the game day skips settling.
@@ -18,6 +19,7 @@ mod faults;
 mod measure;
 mod plan;
 mod readings;
+mod record;
 mod result;
 mod run;
 mod timeline;
@@ -33,6 +35,8 @@ pub use plan::precision::hold_for_max_errors_us;
 pub use plan::{launch, preview};
 pub use readings::external::{pod_labels_source, promql_conditions, ready_groups};
 pub use readings::names::{probe_of_alert, unknown_alerts};
+pub(crate) use record::key;
+pub use record::{LEASE_US, RUNNING_MAX, running};
 pub use result::report::tested_ppm;
 pub(crate) use run::engine::{
     abort, abort_for_upgrade, advance, mark_cut_by_upgrade, next_deadline, on_halt,
@@ -42,35 +46,3 @@ pub(crate) use run::people::note;
 pub(crate) use run::sick_probers;
 pub use run::turns;
 pub(crate) use traces::{trace_of_check, traceparent};
-
-use probity_proto::v1::*;
-
-use crate::state::State;
-
-/// How many game days may run at once in one namespace.
-pub const RUNNING_MAX: usize = 16;
-/// The same for all namespaces. A running game day cannot give way, so one namespace gets half.
-const ALL_RUNNING_MAX: usize = 2 * RUNNING_MAX;
-/// The lease of a fault: how long the leader's order to inject the fault stays valid without
-/// renewal.
-///
-/// A fault on a host also has a local lease of 5 s. The prober keeps renewing the local lease while
-/// the order is valid, and may die just before the order expires. So an `automatic` fault ends at
-/// most 15 s + 5 s after the leader's last renewal, even if all processes die.
-pub const LEASE_US: i64 = 15 * 1_000_000;
-
-/// Returns the key of a game day: `namespace/name`.
-pub(crate) fn key(day: &GameDayRecord) -> String {
-    crate::Record::key(day).into()
-}
-
-/// Returns the keys of the running game days.
-pub fn running(state: &State) -> Vec<String> {
-    state.game_days.iter().filter(|d| d.phase() != GameDayPhase::Ended).map(key).collect()
-}
-
-/// When the steps of a game day must be over. Waits for probes and alerts do not count.
-fn end_of_steps_us(day: &GameDayRecord) -> i64 {
-    let longest_us = day.plan.as_ref().map_or(0, |plan| plan.max_duration_us);
-    day.started_at_us + longest_us as i64 + day.waited_us as i64
-}

@@ -38,7 +38,7 @@ pub(in crate::gameday) fn must_finish(state: &State, fault: &FaultRecord) -> boo
 && state.now() < fault.not_after_us
 && state.probers.get(&fault.prober).is_some_and(|prober| prober.alive)
 // It can have started before its report arrives.
-&& (fault.active_at_us != 0 || state.now() < fault.created_at_us + crate::gameday::LEASE_US)
+&& (fault.active_at_us != 0 || state.now() < fault.created_at_us + crate::gameday::record::LEASE_US)
 }
 
 /// When a fault of any kind was fully in force. 0: not yet.

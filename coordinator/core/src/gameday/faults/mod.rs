@@ -13,8 +13,8 @@ pub(super) mod undo;
 use probity_proto::footprint;
 use probity_proto::v1::*;
 
+use crate::gameday::record::{LEASE_US, end_of_steps_us, key};
 use crate::gameday::timeline::{Event, note};
-use crate::gameday::{LEASE_US, key};
 use crate::state::facts::Moment;
 use crate::state::{Rule, State, desired_changes, events};
 use commands::OBSERVER_LEASE_US;
@@ -66,7 +66,7 @@ pub(in crate::gameday) fn is_idle(state: &State, step: &PlannedStep, fault: &Fau
 pub(in crate::gameday) fn request(state: &mut State, day: &GameDayRecord, step: &PlannedStep) {
     let now = state.now();
     let end_of_day = match day.closing_since_us {
-        0 => crate::gameday::end_of_steps_us(day),
+        0 => end_of_steps_us(day),
         // A closing check gets its timeout even if `maxDuration` caused the abort.
         _ => now + CONFIRM_US + step.hold_us as i64,
     };

@@ -2,8 +2,9 @@
 
 use probity_proto::v1::*;
 
+use crate::gameday::faults;
+use crate::gameday::record::key;
 use crate::gameday::timeline::{Event, note};
-use crate::gameday::{faults, key};
 use crate::state::State;
 use crate::state::facts::Moment;
 

@@ -106,7 +106,7 @@ fn correction(
         (bad, slo::share_of_budget_ppm(state, name.namespace, &budget.slo, bad).unwrap_or(0))
     };
     let spent = day.budgets.iter().map(spent).collect();
-    Some(Correction { game_day: crate::gameday::key(day), slots: to - from, spent })
+    Some(Correction { game_day: crate::gameday::record::key(day), slots: to - from, spent })
 }
 
 fn change_account(account: &mut Account, reason: Reason, slots: u64, change: Change) {

@@ -14,7 +14,7 @@ use super::{deliveries, late, pages, sightings};
 use crate::alerting::HasSource;
 use crate::alerting::conditions::watched;
 use crate::alerting::routes::{self, Audience};
-use crate::gameday::running;
+use crate::gameday::record::running;
 use crate::gameday::timeline::{self, Event, note};
 use crate::state::State;
 use crate::state::facts::{Fact, Moment};

@@ -27,7 +27,7 @@ fn watching(state: &State, name: &CheckName<'_>) -> Vec<String> {
             && day.plan.as_ref().is_some_and(|plan| plan.namespace == name.namespace)
             && (is_counted(day, name.probe) || has_streaks(state, day, name.probe))
     };
-    state.game_days.iter().filter(watches).map(crate::gameday::key).collect()
+    state.game_days.iter().filter(watches).map(crate::gameday::record::key).collect()
 }
 
 /// Adds the outcomes in `span`. `row` is the report that has them.

@@ -7,8 +7,9 @@
 use probity_proto::v1::*;
 
 use super::pages;
+use crate::gameday::clocks;
 use crate::gameday::readings::external;
-use crate::gameday::{clocks, running};
+use crate::gameday::record::running;
 use crate::state::{Rule, State};
 
 /// Adds an answer to the running game day that `is_meant` selects.

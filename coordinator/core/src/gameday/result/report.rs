@@ -141,7 +141,7 @@ pub(crate) fn result(
 /// The reasons why a game day has tested less than planned.
 fn doubts(state: &State, day: &GameDayRecord) -> Vec<String> {
     let mut faults: Vec<&FaultRecord> =
-        faults::of_game_day(state, &crate::gameday::key(day)).collect();
+        faults::of_game_day(state, &crate::gameday::record::key(day)).collect();
     let mut doubts = Vec::from_iter(day.plan.as_ref().and_then(|p| helpers::load_doubt(state, p)));
     if faults.iter().any(|f| f.state() == FaultState::Unknown) {
         doubts.push("an undo was not verified: check the host".to_owned());

@@ -15,11 +15,10 @@ use crate::gameday::measure::observe::observe;
 use crate::gameday::measure::{
     conditions, down_time, extra_runs, fast_guards, lanes, queries, rate_limits, responses,
 };
+use crate::gameday::record::{ALL_RUNNING_MAX, RUNNING_MAX, end_of_steps_us, key, running};
 use crate::gameday::result::{judge, report, version_1};
 use crate::gameday::timeline::{self, Event, note};
-use crate::gameday::{
-    ALL_RUNNING_MAX, RUNNING_MAX, clocks, end_of_steps_us, faults, key, running, traces,
-};
+use crate::gameday::{clocks, faults, traces};
 use crate::refusal::refused;
 use crate::state::facts::Moment;
 use crate::state::{State, events};

@@ -6,8 +6,9 @@ use std::collections::BTreeMap;
 
 use probity_proto::v1::*;
 
+use crate::gameday::faults;
 use crate::gameday::measure::lanes;
-use crate::gameday::{faults, key};
+use crate::gameday::record::key;
 use crate::state::{State, shares};
 
 /// How many game days are usually kept.
