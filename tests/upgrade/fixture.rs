@@ -63,6 +63,7 @@ impl Fixture {
         let write = |name: &str, text: String| std::fs::write(self.path(name), text).expect(name);
         std::fs::create_dir(self.path("secrets")).expect("a directory");
         write("secrets/pager-url", format!("http://{}/page", self.pager.address));
+        write("secrets/job-token", "fedcba9876543210fedcba9876543210".to_owned());
         let mut member = json!({
             "cluster": "tour",
             "name": "c1",

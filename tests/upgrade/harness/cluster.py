@@ -58,6 +58,7 @@ class Cluster(Launcher):
         secrets = self.directory / "secrets"
         secrets.mkdir(mode=0o700)
         (secrets / "pager-url").write_text(f"http://{self.host}:{SERVICES_PORT}/page")
+        (secrets / "job-token").write_text("fedcba9876543210fedcba9876543210")
         (secrets / "pager-key").write_text("0123456789abcdef0123456789abcdef")
         for member in self.members:
             self.configure_member(member, joins=False)

@@ -2,13 +2,13 @@
 apiVersion: probity/v1
 kind: Probe
 metadata: {name: monthly}
-spec: {push: {cron: "0 0 mon * *", timeZone: UTC}}
+spec: {push: {cron: "0 0 mon * *", timeZone: UTC, token: {secretRef: job-token}}}
 ---
 apiVersion: probity/v1
 kind: Maintenance
 metadata: {name: mid-month}
 spec:
-  probes: [monthly]
+  selector: {names: [monthly]}
   schedule: {cron: "0 0 15W5 * *", duration: 1h, timeZone: UTC}
 ---
 apiVersion: probity/v1

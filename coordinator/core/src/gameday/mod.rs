@@ -35,7 +35,6 @@ pub use plan::precision::hold_for_max_errors_us;
 pub use plan::{launch, preview};
 pub use readings::external::{pod_labels_source, promql_conditions, ready_groups};
 pub use readings::names::{probe_of_alert, unknown_alerts};
-pub(crate) use record::key;
 pub use record::{LEASE_US, RUNNING_MAX, running};
 pub use result::report::tested_ppm;
 pub(crate) use run::engine::{
