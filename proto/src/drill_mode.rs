@@ -22,8 +22,6 @@ pub const IDLE_US_MAX: u64 = 55_000_000;
 pub const ONE_ZONE: &str = "one_zone";
 /// The name of the mode in which the resolver of all probers fails.
 pub const RESOLVER_FAILURE: &str = "resolver_failure";
-/// Begins the message of a good run of a copy. The requests that did not notice the fault follow.
-pub const UNNOTICED_BY: &str = "not noticed by ";
 
 /// The names of all ways to fail.
 pub fn names() -> Vec<String> {

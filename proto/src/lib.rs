@@ -25,6 +25,7 @@ pub mod host_scope;
 pub mod http_options;
 mod json_text;
 pub mod key;
+pub mod last_release;
 pub mod lower;
 pub mod names;
 pub mod percent;

@@ -5,20 +5,6 @@
 use crate::v1::Notice;
 use crate::v1::receiver_spec::Receiver;
 
-/// The start of the remark on a message that a chat has neither refused nor confirmed.
-const UNCONFIRMED: &str = "unconfirmed: ";
-
-/// The remark on a message that a chat has taken with an unusual `answer`. Released stores and
-/// replies keep it in place of an error.
-pub fn unconfirmed_remark(answer: &str) -> String {
-    format!("{UNCONFIRMED}{answer}")
-}
-
-/// The chat's answer, if the error of a delivery is an [`unconfirmed_remark`].
-pub fn unconfirmed_answer(error: &str) -> Option<&str> {
-    error.strip_prefix(UNCONFIRMED)
-}
-
 /// How a receiver treats alerts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Audience {

@@ -2,7 +2,6 @@
 //! has in Alertmanager or PagerDuty. Probity's own defaults are [`PAGE`] and [`TICKET`].
 
 use crate::text;
-use crate::v1::{AlertRecord, BurnRateRule, EpisodeRecord, NoDataRule, Severity};
 
 /// The default severity of alerts that need a person at once.
 pub const PAGE: &str = "page";
@@ -61,25 +60,6 @@ pub fn for_pagerduty(severity: &str) -> &'static str {
     }
 }
 
-/// Adds the method `severity_text` to each listed record type. The method returns the severity as
-/// text. It reads both newer data, which stores text, and older data, which stores a number.
-macro_rules! severity_text {
-    ($($record:ident)*) => {$(
-        impl $record {
-            /// The severity as text. Older data stores a number, which this method converts.
-            #[allow(deprecated)]
-            pub fn severity_text(&self) -> &str {
-                match (self.severity_text.as_str(), self.severity()) {
-                    ("", Severity::Page) => PAGE,
-                    ("", Severity::Ticket | Severity::Unspecified) => TICKET,
-                    (text, _) => text,
-                }
-            }
-        }
-    )*};
-}
-severity_text!(AlertRecord BurnRateRule EpisodeRecord NoDataRule);
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -114,19 +94,5 @@ mod tests {
         ] {
             assert_eq!((is_urgent(severity), for_pagerduty(severity)), (urgent, pagerduty));
         }
-    }
-
-    #[test]
-    #[allow(deprecated)]
-    fn severity_of_older_data_is_read() {
-        let severity_of = |severity: Severity, text: &str| {
-            let severity_text = text.to_owned();
-            let rule =
-                BurnRateRule { severity: severity as i32, severity_text, ..Default::default() };
-            rule.severity_text().to_owned()
-        };
-        assert_eq!(severity_of(Severity::Page, ""), "page");
-        assert_eq!(severity_of(Severity::Ticket, ""), "ticket");
-        assert_eq!(severity_of(Severity::Unspecified, "critical"), "critical");
     }
 }

@@ -1,9 +1,7 @@
 //! What a line of the kind `Verdict` in the report of a game day expects.
-//!
-//! Released stores and replies have that only as the text `what`, so this module both writes and
-//! recognises it.
+//! The line has it as typed fields, and in words for people.
 
-use crate::v1::Verdict;
+use crate::v1::{Measured, Verdict, VerdictDemand};
 
 /// An expectation about the verdict of a probe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,15 +21,31 @@ pub enum VerdictLine {
 }
 
 impl VerdictLine {
-    fn all() -> impl Iterator<Item = VerdictLine> {
-        let verdicts = [Verdict::Up, Verdict::Down, Verdict::Unknown].into_iter();
-        let others = [Self::ShareOfErrors, Self::MustSurvive, Self::MustRecover, Self::IsExplored];
-        verdicts.flat_map(|verdict| [Self::Stays(verdict), Self::Reaches(verdict)]).chain(others)
+    /// The expectation of a line. `None` for a line of another kind.
+    pub fn of(line: &Measured) -> Option<VerdictLine> {
+        Some(match line.demand() {
+            VerdictDemand::Unspecified => return None,
+            VerdictDemand::Stays => Self::Stays(line.verdict()),
+            VerdictDemand::Reaches => Self::Reaches(line.verdict()),
+            VerdictDemand::FewErrors => Self::ShareOfErrors,
+            VerdictDemand::Survives => Self::MustSurvive,
+            VerdictDemand::Recovers => Self::MustRecover,
+            VerdictDemand::MayFail => Self::IsExplored,
+        })
     }
 
-    /// The expectation of a line about `probe`. `None` if only a later release knows it.
-    pub fn of(what: &str, probe: &str) -> Option<VerdictLine> {
-        VerdictLine::all().find(|line| line.what(probe) == what)
+    /// Writes the typed fields of a line.
+    pub fn store(self, line: &mut Measured) {
+        let (demand, verdict) = match self {
+            Self::Stays(verdict) => (VerdictDemand::Stays, verdict),
+            Self::Reaches(verdict) => (VerdictDemand::Reaches, verdict),
+            Self::ShareOfErrors => (VerdictDemand::FewErrors, Verdict::Unknown),
+            Self::MustSurvive => (VerdictDemand::Survives, Verdict::Unknown),
+            Self::MustRecover => (VerdictDemand::Recovers, Verdict::Unknown),
+            Self::IsExplored => (VerdictDemand::MayFail, Verdict::Unknown),
+        };
+        line.set_demand(demand);
+        line.set_verdict(verdict);
     }
 
     /// The expectation in words.
@@ -53,31 +67,5 @@ pub fn word(verdict: Verdict) -> &'static str {
         Verdict::Up => "up",
         Verdict::Down => "down",
         Verdict::Unknown => "unknown",
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn each_released_text_is_recognised() {
-        let released = [
-            "web stays up",
-            "up after injection",
-            "web stays down",
-            "down after injection",
-            "web stays unknown",
-            "unknown after injection",
-            "share of errors",
-            "web must survive",
-            "web must recover",
-            "web is explored",
-        ];
-
-        let found = released.map(|what| VerdictLine::of(what, "web"));
-
-        assert_eq!(found.to_vec(), Vec::from_iter(VerdictLine::all().map(Some)));
-        assert_eq!(VerdictLine::of("web stays up", "pay"), None);
     }
 }

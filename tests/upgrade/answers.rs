@@ -37,6 +37,14 @@ const REWORDED: [(&str, &str); 2] = [
     ),
 ];
 
+/// Stored forms, and what the upgrade to command version 8 makes of them.
+pub(crate) const MIGRATED: [(&str, &str); 4] = [
+    ("0 0 mon * *", "0 0 1 * *"),
+    ("0 0 15W5 * *", "0 0 15W * *"),
+    ("0 0 * 6 5#2L", "0 0 * 6 5#L"),
+    ("guardian", "supervised"),
+];
+
 /// Removes ", 8 s before this alert" from the start of a failure. A message can be sent long after
 /// its alert, so today's text has only the time.
 fn without_time_to_alert(text: &str) -> String {
@@ -77,6 +85,7 @@ pub(crate) fn differences(commit: &str, place: &str, old: &Value, new: &Value) -
                 .collect()
         }
         _ if old == new => Vec::new(),
+        (Value::String(old), Value::String(new)) if MIGRATED.contains(&(old, new)) => Vec::new(),
         // Releases up to 0.6.0 gave only the bad runs of an incident's worst probe or target.
         (Value::Number(old), Value::Number(new))
             if place == "incidents.items[].status.outage.badRuns"

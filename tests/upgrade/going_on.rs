@@ -4,7 +4,7 @@
 
 use serde_json::Value;
 
-use crate::answers::differences;
+use crate::answers::{MIGRATED, differences};
 use crate::fixture::{Fixture, PROBERS, read_json};
 use crate::harness::wait_for;
 
@@ -117,6 +117,26 @@ pub(crate) fn after_restore(commit: &str) {
     assert_nothing_lost(commit, &fixture, &capture["answers"]);
     for body in fixture.pager.bodies() {
         assert_eq!(body["data"]["reminder"], 1, "a restore only repeats what fires: {body}");
+    }
+}
+
+#[test]
+fn former_words_are_rewritten_and_the_export_applies_unchanged() {
+    let fixture = Fixture::open("03790376", "single-killed");
+    let _member = fixture.start_single_member();
+    fixture.wait_json("status", |status| status["cluster"]["version"] == 8);
+    let mut exports = String::new();
+
+    for resource in ["probe monthly", "maintenance mid-month", "scenario old-words"] {
+        let exported = fixture.run_as("me", &format!("get {resource} -o yaml")).out;
+        std::fs::write(fixture.path("exported.yaml"), &exported).expect("a file");
+        let applied = fixture.run_as("me", "apply -f exported.yaml");
+        assert!(applied.out.contains(" unchanged"), "{applied:?}");
+        exports += &exported;
+    }
+
+    for (former, present) in MIGRATED {
+        assert!(exports.contains(present) && !exports.contains(former), "{former}: {exports}");
     }
 }
 

@@ -22,15 +22,6 @@ const UNDO: &[(&str, UndoClass)] = &[
     ("permanent", UndoClass::Permanent),
 ];
 
-/// The words of release 4742b6e. Each accepts the same faults as the class that it stands for.
-const EARLIER_UNDO: &[(&str, UndoClass)] = &[
-    ("kernel-lease", UndoClass::Automatic),
-    ("descriptor-lifetime", UndoClass::Automatic),
-    ("guardian", UndoClass::Supervised),
-    ("journal-only", UndoClass::Supervised),
-    ("irreversible", UndoClass::Permanent),
-];
-
 const FAULT_KEYS: &[&str] = &["target", "with", "ramp", "for", "undo", "dependency"];
 
 fields! {
@@ -61,7 +52,7 @@ fields! {
         /// The riskiest kind of undo that the step accepts. An automatic fault ends even if Probity
         /// is killed, a supervised fault must be undone by Probity, and a permanent fault cannot be
         /// undone.
-        undo: UndoClass = words_and_earlier(UNDO, EARLIER_UNDO).or("supervised"),
+        undo: UndoClass = words(UNDO).or("supervised"),
     }
     rules [
         Rule::requires("fault", "target"),

@@ -7,7 +7,6 @@ use probity_core::alerting::reach::{Answers, ReceiverReach};
 use probity_core::alerting::undelivered::is_listed;
 use probity_core::{State, resource_key};
 use probity_proto::ResourceKind;
-use probity_proto::receiver_kind::unconfirmed_answer;
 use probity_proto::suggested;
 use probity_proto::v1::{MemberRecord, OutboxRecord, Resource};
 
@@ -44,7 +43,7 @@ impl BrokenReceivers {
         if is_listed(state, row) {
             rows.undelivered += 1;
             rows.error.get_or_insert_with(|| row.last_error.clone());
-        } else if row.next_attempt_at_us != 0 && unconfirmed_answer(&row.last_error).is_none() {
+        } else if row.next_attempt_at_us != 0 && row.unconfirmed().is_none() {
             rows.partial_error.get_or_insert_with(|| row.last_error.clone());
         }
     }

@@ -10,6 +10,7 @@ use probity_core::{State, gameday, lanes, path_key};
 use probity_proto::commands::{Commands, is_command, is_helper};
 use probity_proto::shortfall;
 use probity_proto::v1::*;
+use probity_proto::verdict_line::VerdictLine;
 use probity_scenario::Candidate;
 use serde_json::Value;
 
@@ -305,6 +306,7 @@ fn measured(m: &Measured) -> wire::Measured {
         ok: m.ok,
         unknown: m.unknown,
         proved: m.proved,
+        expects_up: VerdictLine::of(m) == Some(VerdictLine::Stays(Verdict::Up)),
         bad_runs: (m.bad_runs > 0).then_some(m.bad_runs),
         runs: (m.bad_runs > 0).then_some(m.runs),
         kind: match m.kind() {

@@ -254,6 +254,19 @@ impl<R: Record> Table<R> {
         }
     }
 
+    /// Applies `change` to each record, and stores those that differ afterwards. `change` must keep
+    /// the key, and the caller must update each index that reads a changed field.
+    pub(crate) fn rewrite(&mut self, change: impl Fn(&mut R)) {
+        let changed = self.iter().filter_map(|old| {
+            let mut new = old.clone();
+            change(&mut new);
+            (new != *old).then_some(new)
+        });
+        for record in Vec::from_iter(changed) {
+            self.put(record);
+        }
+    }
+
     /// Removes a record and returns it.
     pub fn remove(&mut self, key: &str) -> Option<R> {
         let (key, mut row) = self.rows.remove(key)?;

@@ -40,6 +40,7 @@ mod invitations;
 mod late_runs;
 mod launches;
 mod maintenance;
+mod migrations;
 mod names;
 mod older_stores;
 mod on_call;

@@ -133,7 +133,7 @@ fn page_does_not_wait_behind_an_unconfirmed_message() {
         revision: row.revision,
         delivered: true,
         at_us: shop.world.time_us,
-        error: "unconfirmed: a login page".to_owned(),
+        unconfirmed_response: "a login page".to_owned(),
         ..EffectDone::default()
     }];
 

@@ -12,8 +12,6 @@ use croner::{CivilDateTime, Cron, CronDateTime, Resolution, Weekday};
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ZonedDateTime};
 
-use super::loose_cron;
-
 /// How many years ahead the search for the next occurrence of a cron pattern goes. This is enough
 /// for the 29th of February, which occurs at least once in eight years.
 pub(crate) const SEARCHED_YEARS: i32 = 10;
@@ -36,10 +34,7 @@ pub(super) fn parse_with(text: &str, needs_both_days: bool) -> Result<Cron, Stri
     }
     let parser = CronParser::builder().seconds(Seconds::Disallowed).year(Year::Disallowed);
     let parser = parser.dom_and_dow(needs_both_days).build();
-    parser
-        .parse(text)
-        .or_else(|error| parser.parse(&loose_cron::tidy(text)).map_err(|_| error))
-        .map_err(|error| invalid(&error.to_string()))
+    parser.parse(text).map_err(|error| invalid(&error.to_string()))
 }
 
 /// Finds a time zone in the files of this host.
@@ -114,4 +109,50 @@ fn is_usual(pattern: &str) -> bool {
     let usual = |c: char| c.is_ascii_alphanumeric() || "*-/#".contains(c);
     let is_item = |item: &str| !item.is_empty() && item.chars().all(usual);
     pattern.split_ascii_whitespace().all(|field| field.split(',').all(is_item))
+}
+
+#[cfg(test)]
+mod tests {
+    use probity_proto::last_release::loose_cron;
+
+    use super::*;
+
+    fn times(pattern: &str) -> Vec<Timestamp> {
+        let from = "2027-01-01T00:00Z[UTC]".parse().expect("a time");
+        times_after(&parse(pattern).expect(pattern), from).take(30).collect()
+    }
+
+    #[test]
+    fn loose_patterns_are_rejected_and_stored_ones_keep_their_times() {
+        for (loose, strict) in [
+            ("0 0 mon * *", "0 0 1 * *"),
+            ("0 0 * SAT-SUN *", "0 0 * 6-7 *"),
+            ("0 0 * * */FRI", "0 0 * * 0,5"),
+            ("0 0 * * FRI#TUE", "0 0 * * 5#2"),
+            ("0 0 * * MAR", "0 0 * * 3"),
+            ("0 0 15W5 * *", "0 0 15W * *"),
+            ("0 0 * * 5#2L", "0 0 * * 5L"),
+            ("0 0 * * 1,L", "0 0 * * 1"),
+            ("0 0 13 * L", "0 0 13 * *"),
+        ] {
+            assert!(parse(loose).is_err(), "{loose}");
+            assert_eq!(times(&loose_cron::strict(loose)), times(strict), "{loose}");
+        }
+    }
+
+    #[test]
+    fn stored_strict_patterns_stay_as_written() {
+        for pattern in
+            ["0 2 * * sun", "*/5  8-18 * jan-Mar/2 MON-SUN", "0 0 L,15W * FRI#2,5L", "@daily"]
+        {
+            assert_eq!(loose_cron::strict(pattern), pattern);
+        }
+    }
+
+    #[test]
+    fn stored_pattern_without_times_stays_invalid() {
+        for pattern in ["0 0 * * L", "0 0 * * MONDAY", "0 0 SUN * *", "0 0 * *"] {
+            assert!(parse(&loose_cron::strict(pattern)).is_err(), "{pattern}");
+        }
+    }
 }

@@ -14,6 +14,7 @@ use croner::Cron;
 use jiff::civil::DateTime;
 use jiff::tz::{AmbiguousOffset, TimeZone};
 use jiff::{SignedDuration, Timestamp};
+use probity_proto::last_release::loose_cron;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::{MaintenanceSpec, TimeWindow};
 use probity_resources::Parsed;
@@ -64,7 +65,7 @@ pub fn resolve_all(parsed: &mut Parsed, now: Timestamp) {
 /// end from text to timestamps, and stores them in `spec`.
 fn resolve(spec: &mut MaintenanceSpec, now: Timestamp) -> Result<(), ValidationError> {
     if !spec.cron.is_empty() {
-        return Recurring::of(spec)?.check(now);
+        return Recurring::of(spec, spec.cron.clone())?.check(now);
     }
     let zone = zone_of(spec)?;
     let start = match spec.start.as_str() {
@@ -138,8 +139,7 @@ struct Recurring {
 }
 
 impl Recurring {
-    fn of(spec: &MaintenanceSpec) -> Result<Recurring, ValidationError> {
-        let text = spec.cron.clone();
+    fn of(spec: &MaintenanceSpec, text: String) -> Result<Recurring, ValidationError> {
         let cron =
             cron::parse(&text).map_err(|why| error("spec.schedule.cron", why, cron::HINT))?;
         let zone = zone_of(spec)?.unwrap_or(TimeZone::UTC);
@@ -199,13 +199,16 @@ impl Recurring {
 /// Returns up to `max` windows of a recurring maintenance. Only windows that end after the time
 /// `from` are included.
 pub(crate) fn windows(spec: &MaintenanceSpec, from: Timestamp, max: usize) -> Vec<TimeWindow> {
-    Recurring::of(spec).map_or_else(|_| Vec::new(), |recurring| recurring.windows(from, max).0)
+    Recurring::of(spec, loose_cron::strict(&spec.cron))
+        .map_or_else(|_| Vec::new(), |recurring| recurring.windows(from, max).0)
 }
 
 /// Returns the windows of a recurring maintenance that overlap a period. Windows that touch are
 /// merged. After `PERIOD_OCCURRENCES_MAX` starts, the rest of the period counts as one window.
 pub(crate) fn windows_in(spec: &MaintenanceSpec, period: Range<i64>) -> Vec<TimeWindow> {
-    let Ok(recurring) = Recurring::of(spec) else { return Vec::new() };
+    let Ok(recurring) = Recurring::of(spec, loose_cron::strict(&spec.cron)) else {
+        return Vec::new();
+    };
     let first_us = period.start.saturating_sub_unsigned(spec.duration_us);
     let Ok(first) = Timestamp::from_microsecond(first_us) else { return Vec::new() };
     let starts =

@@ -3,7 +3,6 @@
 
 pub(crate) mod cron;
 pub(crate) mod job_cron;
-mod loose_cron;
 pub mod maintenance;
 pub mod receivers;
 pub mod route_hours;

@@ -14,6 +14,7 @@ use probity_coordinator_node::{Live, Node};
 use probity_core::bounds::PLAN_BYTES_MAX;
 use probity_core::{State, resource_key};
 use probity_proto::ResourceKind;
+use probity_proto::last_release::loose_cron;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
@@ -131,7 +132,9 @@ impl Due {
 
     async fn propose(self, node: &Node, clients: &SourceClients) -> Result<(), Status> {
         let mut op = self.op;
-        match next_at_us(&self.schedule, dates::date_us(self.after_us)) {
+        let cron = loose_cron::strict(&self.schedule.cron);
+        let schedule = ScenarioSchedule { cron, ..self.schedule.clone() };
+        match next_at_us(&schedule, dates::date_us(self.after_us)) {
             Ok(at_us) => op.next_at_us = at_us,
             Err(_) if self.is_stuck => return Ok(()),
             // This host may lack a time zone that an earlier leader knew.

@@ -17,7 +17,6 @@ use probity_core::bounds::UNUSABLE_RECEIVERS_MAX;
 use probity_error::Error;
 use probity_otel::work::WORK;
 use probity_proto::ResourceKind;
-use probity_proto::receiver_kind::unconfirmed_remark;
 use probity_proto::secret_uses::SecretUses;
 use probity_proto::v1::receiver_spec::Receiver;
 use probity_proto::v1::resource::Spec;
@@ -327,16 +326,19 @@ async fn read_answer(
     let status = response.status().as_u16();
     let body = http_endpoint::start_of(&mut response, http_endpoint::JSON_BYTES_MAX).await;
     let text = http_endpoint::quote(response.status(), &body);
-    let partial_error = match answers.read(status, &String::from_utf8_lossy(&body)) {
-        Meaning::Confirmed => None,
-        Meaning::Unconfirmed => Some(unconfirmed_remark(&text)),
+    let accepted = Accepted { status, ..Accepted::default() };
+    match answers.read(status, &String::from_utf8_lossy(&body)) {
+        Meaning::Confirmed => Ok(accepted),
+        Meaning::Unconfirmed => {
+            let partial_error = Some(format!("unconfirmed: {text}"));
+            Ok(Accepted { partial_error, unconfirmed_response: text, ..accepted })
+        }
         // Teams reports its rate limit in the body.
         Meaning::Refused if text.contains("HTTP error 429") => {
-            return Err(Failure { status: 429, ..Failure::not_taken(text) });
+            Err(Failure { status: 429, ..Failure::not_taken(text) })
         }
-        Meaning::Refused => return Err(Failure { status, ..Failure::not_taken(text) }),
-    };
-    Ok(Accepted { status, partial_error, unfinished: None })
+        Meaning::Refused => Err(Failure { status, ..Failure::not_taken(text) }),
+    }
 }
 
 #[cfg(test)]

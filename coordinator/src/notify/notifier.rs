@@ -11,7 +11,6 @@ use probity_coordinator_node::{Live, Node};
 use probity_core::State;
 use probity_core::alerting::{outbox, senders};
 use probity_otel::Otel;
-use probity_proto::receiver_kind::unconfirmed_answer;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use probity_rpc::redact::Redactor;
@@ -224,6 +223,8 @@ impl Notifier {
         // A receiver's error response can contain its secrets. So every error is redacted here,
         // before it reaches the log and the state.
         let error = hidden.text(error);
+        let unconfirmed = sent.iter().map(|accepted| accepted.unconfirmed_response.as_str());
+        let unconfirmed_response = hidden.text(unconfirmed.collect::<String>());
         let is_final = sent.as_ref().is_err_and(|failure| kind.is_final(failure));
         let outcome = |(row, episode): (&OutboxRecord, &EpisodeRecord)| {
             let is_final = is_final && (kind.answers().is_none() || retries::is_lasting(row));
@@ -256,6 +257,7 @@ impl Notifier {
                 given_up: is_final || (partly || sent.is_err()) && next_at_us.is_none(),
                 status: status.into(),
                 error: error.clone(),
+                unconfirmed_response: unconfirmed_response.clone(),
                 at_us,
                 next_at_us: next_at_us.unwrap_or(0),
             }
@@ -339,6 +341,7 @@ impl Notifier {
             accepted: done.delivered,
             status: done.status,
             error: done.error,
+            unconfirmed_response: done.unconfirmed_response,
             duration_us: begun_at.elapsed().as_micros() as u64,
         })
     }
@@ -351,7 +354,8 @@ fn count_failures(message: &Notification) -> u32 {
 
 /// Logs a message that has not reached everybody. `done` has the outcome for each of its alerts.
 fn log_outcome(done: &[EffectDone]) {
-    let Some(EffectDone { receiver, episode, error, delivered, .. }) = done.first() else { return };
+    let Some(first) = done.first() else { return };
+    let EffectDone { receiver, episode, error, delivered, .. } = first;
     let (alerts, given_up) = (done.len(), done.iter().any(|done| done.given_up));
     if !delivered {
         tracing::warn!(
@@ -362,7 +366,7 @@ fn log_outcome(done: &[EffectDone]) {
             given_up,
             "could not deliver a notification"
         );
-    } else if unconfirmed_answer(error).is_some() {
+    } else if !first.unconfirmed_response.is_empty() {
         tracing::warn!(receiver, episode, alerts, error, "a chat did not confirm a notification");
     } else if !error.is_empty() {
         tracing::warn!(

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use probity_coordinator_node::Node;
+use probity_proto::last_release::sentences;
 use probity_proto::v1::receiver_spec::Receiver;
 use probity_proto::v1::{MemberRecord, OutboxRecord, ReceiverSpec, SentLate};
 use probity_rpc::client::{cause, channel};
@@ -73,7 +74,8 @@ pub(super) async fn ask(
     })?;
     signs.on_relay_answered();
     let status = u16::try_from(reply.status).unwrap_or_default();
-    let error = reply.error.map(|error| format!("{error} (sent by {})", member.name));
+    let with_sender = |text: &str| format!("{text} (sent by {})", member.name);
+    let error = reply.error.as_deref().map(with_sender);
     if !reply.accepted {
         let retry_after = reply.retry_after_s.map(Duration::from_secs);
         return Err(Failure {
@@ -86,7 +88,10 @@ pub(super) async fn ask(
     }
     let unfinished =
         if reply.unfinished { Some(reply.settled.into_iter().collect()) } else { None };
-    Ok(Accepted { status, partial_error: error, unfinished })
+    let remark = reply.error.unwrap_or_default();
+    let unconfirmed = sentences::unconfirmed_response(&reply.unconfirmed_response, &remark);
+    let unconfirmed_response = unconfirmed.map(with_sender).unwrap_or_default();
+    Ok(Accepted { status, partial_error: error, unconfirmed_response, unfinished })
 }
 
 async fn call(
@@ -151,6 +156,7 @@ pub(crate) async fn serve(
             accepted: true,
             status: accepted.status.into(),
             error: accepted.partial_error.map(|error| hidden.text(error)),
+            unconfirmed_response: hidden.text(accepted.unconfirmed_response),
             unfinished: accepted.unfinished.is_some(),
             settled: accepted.unfinished.into_iter().flatten().collect(),
             ..RelayReply::default()

@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use jiff::civil::Date;
 use jiff::{SignedDuration, Timestamp, ToSpan};
 use probity_core::bounds::PLANNED_MAX;
+use probity_proto::last_release::loose_cron;
 use probity_proto::lower;
 use probity_proto::v1::PushCheck;
 use probity_proto::v1::resource::Spec;
@@ -70,7 +71,8 @@ fn average_interval_us(cron: &JobCron) -> u64 {
 
 /// Returns the next times after `after_us` at which a report is due.
 pub(super) fn due_times_us(push: &PushCheck, after_us: i64) -> Result<Vec<i64>, String> {
-    let (cron, zone) = (JobCron::parse(&push.cron)?, cron::zone(&push.time_zone)?);
+    let cron = JobCron::parse(&loose_cron::strict(&push.cron))?;
+    let zone = cron::zone(&push.time_zone)?;
     let after = Timestamp::from_second(after_us / 1_000_000).map_err(|e| e.to_string())?;
     let times = cron.times_after(after, &zone);
     Ok(times.take(PLANNED_MAX).map(Timestamp::as_microsecond).collect())

@@ -6,7 +6,7 @@ use probity_api::{
     Changed, MaintenanceCancellation, MaintenanceEnd, MaintenanceStart, ReceiverAddition,
     ReceiverRemoval, ReceiverTest, SilenceEnd,
 };
-use probity_proto::receiver_kind::unconfirmed_answer;
+use probity_proto::last_release::sentences;
 use probity_rpc::client::request_id;
 use probity_rpc::v1::operator_server::Operator;
 use probity_rpc::v1::*;
@@ -167,14 +167,14 @@ impl Change for ReceiverTest {
     async fn make(self, on: &Shared, by: Author) -> Result<Changed, Status> {
         let ReceiverTest { namespace, name } = self;
         let asked = TestReceiverRequest { request_id: request_id(), namespace, name: name.clone() };
-        let TestReceiverReply { accepted, error, .. } =
+        let TestReceiverReply { accepted, error, unconfirmed_response, .. } =
             on_leader!(on.test_receiver(asked, by)).await?;
         if accepted && error.is_empty() {
             let message =
                 format!("The test message was delivered to {name}. Check that it has arrived.");
             return Ok(Changed { message: Some(message), ..Changed::default() });
         }
-        let (how, error) = match unconfirmed_answer(&error) {
+        let (how, error) = match sentences::unconfirmed_response(&unconfirmed_response, &error) {
             Some(answer) => ("did not confirm", answer),
             None if accepted => ("only partly accepted", error.as_str()),
             None => ("did not accept", error.as_str()),

@@ -213,6 +213,7 @@ pub fn detail(n: u64, run: RunDone) -> RunDetail {
         certificates: run.certificates,
         http_status: run.http_status.into(),
         body_excerpt: truncate(run.body_excerpt),
+        unnoticing_requests: truncate(run.unnoticing_requests),
         journey: run.journey,
         output: run.output,
         is_warning: run.is_warning,

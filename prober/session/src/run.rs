@@ -79,6 +79,8 @@ pub struct RunDone {
     pub response_status: u16,
     /// The start of the body that came with an error status, as one line.
     pub body_excerpt: String,
+    /// In a good run of a drill's copy: the requests that did not notice its fault.
+    pub unnoticing_requests: String,
     /// Further lines of a command or a journey.
     pub output: String,
     /// Whether a Nagios plugin has reported WARNING.

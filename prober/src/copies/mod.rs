@@ -116,8 +116,9 @@ impl Copies {
             let result = self.show(&single, mode, info).await?;
             if result.reason == Reason::Good {
                 unnoticed.push(name);
-                let message = format!("{}{}", drill_mode::UNNOTICED_BY, unnoticed.join(" and "));
-                found = Some(RunResult { message, ..result });
+                let unnoticing_requests = unnoticed.join(" and ");
+                let message = format!("not noticed by {unnoticing_requests}");
+                found = Some(RunResult { message, unnoticing_requests, ..result });
             } else {
                 found.get_or_insert(result);
             }

@@ -55,6 +55,8 @@ pub struct RunResult {
     pub http_status: u16,
     /// The start of the body that came with an error status, as one line.
     pub body_excerpt: String,
+    /// In a good run of a drill's copy: the requests that did not notice its fault.
+    pub unnoticing_requests: String,
     /// The address of the target.
     pub peer: String,
     /// What the run needed from the network of this host.

@@ -437,6 +437,7 @@ pub(crate) fn outcome_of(result: RunResult, started_at_us: i64, lag_us: u64) -> 
             .any(|oddity| result.oddities.contains(oddity)),
         http_status: result.http_status,
         body_excerpt: result.body_excerpt,
+        unnoticing_requests: result.unnoticing_requests,
         path: path.map(|(_, hops)| hops.clone()).unwrap_or_default(),
         certificate_expires_s: result.certificate_expires_s.unwrap_or(0),
         certificates: result.certificates,

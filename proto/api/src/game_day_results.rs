@@ -138,6 +138,9 @@ pub struct Measured {
     /// Whether it was missed in a step that ran as planned, whatever happened later.
     #[serde(default)]
     pub proved: bool,
+    /// Whether the expectation is that the probe stays up.
+    #[serde(default)]
+    pub expects_up: bool,
     /// The bad runs of a probe that stayed up without a limit on errors. Absent if it had none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bad_runs: Option<u64>,

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use probity_proto::footprint::needs_traffic;
+use probity_proto::last_release::sentences;
 use probity_proto::times::{between, measured};
 use probity_proto::v1::Verdict;
 use probity_proto::verdict_line::VerdictLine;
@@ -132,8 +133,11 @@ impl GameDay {
 
     /// Whether `verdict: up` has accepted the failures of a step as isolated. They are a caveat.
     fn has_stayed_up(&self, outage: &GameDayOutage) -> bool {
-        let stays_up = VerdictLine::Stays(Verdict::Up).what(&outage.probe);
-        self.verdict_lines(outage).any(|m| m.ok && m.limit.is_none() && m.what == stays_up)
+        let stays_up = Some(VerdictLine::Stays(Verdict::Up));
+        let expects_up = |m: &Measured| {
+            m.expects_up || sentences::verdict_line(&m.what, &outage.probe) == stays_up
+        };
+        self.verdict_lines(outage).any(|m| m.ok && m.limit.is_none() && expects_up(m))
     }
 
     fn verdict_lines(&self, outage: &GameDayOutage) -> impl Iterator<Item = &Measured> {

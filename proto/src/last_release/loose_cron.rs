@@ -1,4 +1,4 @@
-//! Rewrites the loose cron patterns that releases up to 0.6 accept, and the croner crate rejects.
+//! Rewrites the loose cron patterns that releases up to 0.7.0 accept, and the croner crate rejects.
 //!
 //! A stored job or maintenance may have such a pattern, and must keep its times.
 
@@ -6,12 +6,45 @@ const WEEKDAYS: [&str; 7] = ["SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"];
 const MONTHS: [&str; 12] =
     ["JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT", "NOV", "DEC"];
 
-/// Returns the strict pattern with the same times.
-pub(super) fn tidy(pattern: &str) -> String {
-    // A name stands for its number wherever it is. At the end of a range, Sunday is 7.
-    let names = (0..).zip(WEEKDAYS).chain((1..).zip(MONTHS));
-    let text = pattern.to_ascii_uppercase().replace("-SUN", "-7");
-    let text = names.fold(text, |text, (number, name)| text.replace(name, &number.to_string()));
+/// Returns the strict pattern with the same times. A strict pattern stays as it is written.
+pub fn strict(pattern: &str) -> String {
+    let text = pattern.to_ascii_uppercase();
+    let [minute, hour, day, month, weekday] = Vec::from_iter(text.split_ascii_whitespace())[..]
+    else {
+        return pattern.to_owned();
+    };
+    let month = number_values(month, number_months);
+    let weekday = number_values(weekday, number_weekdays);
+    let tidied = tidy(&text);
+    if tidied == format!("{minute} {hour} {day} {month} {weekday}") {
+        return pattern.to_owned();
+    }
+    tidied
+}
+
+/// Replaces the names where a strict pattern can have them, which is before any `/` or `#`.
+fn number_values(field: &str, number: fn(&str) -> String) -> String {
+    let of_item = |item: &str| {
+        let (values, rest) = item.split_at(item.find(['/', '#']).unwrap_or(item.len()));
+        number(values) + rest
+    };
+    Vec::from_iter(field.split(',').map(of_item)).join(",")
+}
+
+/// At the end of a range, Sunday is 7.
+fn number_weekdays(text: &str) -> String {
+    let text = text.replace("-SUN", "-7");
+    (0..).zip(WEEKDAYS).fold(text, |text, (number, name)| text.replace(name, &number.to_string()))
+}
+
+fn number_months(text: &str) -> String {
+    let text = text.to_owned();
+    (1..).zip(MONTHS).fold(text, |text, (number, name)| text.replace(name, &number.to_string()))
+}
+
+fn tidy(pattern: &str) -> String {
+    // In a loose pattern, a name stands for its number wherever it is.
+    let text = number_months(&number_weekdays(pattern));
     let [minute, hour, day, month, weekday] = Vec::from_iter(text.split_ascii_whitespace())[..]
     else {
         return text;
@@ -36,37 +69,5 @@ fn tidy_weekday(item: &str) -> String {
     match item.split_once(['#', 'L']) {
         Some((weekday, rest)) if rest.ends_with('L') => format!("{weekday}#L"),
         _ => item.to_owned(),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use crate::calendar::cron::{parse, times_after};
-
-    fn times(pattern: &str) -> Vec<jiff::Timestamp> {
-        let from = "2027-01-01T00:00Z[UTC]".parse().expect("a time");
-        times_after(&parse(pattern).expect(pattern), from).take(30).collect()
-    }
-
-    #[test]
-    fn loose_patterns_keep_the_times_that_they_had_in_a_release() {
-        for (loose, strict) in [
-            ("0 0 mon * *", "0 0 1 * *"),
-            ("0 0 * SAT-SUN *", "0 0 * 6-7 *"),
-            ("0 0 * * */FRI", "0 0 * * 0,5"),
-            ("0 0 15W5 * *", "0 0 15W * *"),
-            ("0 0 * * 5#2L", "0 0 * * 5L"),
-            ("0 0 * * 1,L", "0 0 * * 1"),
-            ("0 0 13 * L", "0 0 13 * *"),
-        ] {
-            assert_eq!(times(loose), times(strict), "{loose}");
-        }
-    }
-
-    #[test]
-    fn a_pattern_without_times_stays_invalid() {
-        for pattern in ["0 0 * * L", "0 0 * * MONDAY", "0 0 SUN * *", "0 0 * *"] {
-            assert!(parse(pattern).is_err(), "{pattern}");
-        }
     }
 }

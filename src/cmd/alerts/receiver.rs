@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use probity_proto::receiver_kind::unconfirmed_answer;
+use probity_proto::last_release::sentences;
 use probity_rpc::v1::TestReceiverRequest;
 use serde_json::json;
 
@@ -17,7 +17,7 @@ pub(crate) async fn test(api: &mut Api, name: String, format: Format) -> Outcome
         TestReceiverRequest { request_id: request_id(), namespace: api.namespace.clone(), name };
     let reply = api.call(async |mut c| c.test_receiver(request.clone()).await).await?;
     let took = reply.duration_us as f64 / 1e6;
-    let unconfirmed = unconfirmed_answer(&reply.error);
+    let unconfirmed = sentences::unconfirmed_response(&reply.unconfirmed_response, &reply.error);
     let value = json!({
         "accepted": reply.accepted,
         "unconfirmed": unconfirmed.is_some(),

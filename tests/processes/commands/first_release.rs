@@ -50,7 +50,7 @@ fn scenarios_validate_and_apply_and_their_export_applies() {
         assert_eq!(said.code, 0, "{said:?}");
     }
     let exported = cluster.client.run(&["get", "scenario", "shop-outage", "-o", "yaml"]).out;
-    assert!(exported.contains("undo: descriptor-lifetime"), "{exported}");
+    assert!(exported.contains("undo: automatic"), "{exported}");
     let again = run_with_file(&cluster.client, dir.path(), &["apply"], &exported);
     assert!(again.out.contains("shop-outage unchanged"), "{again:?}");
 }

@@ -139,21 +139,9 @@ pub(crate) fn percent() -> Type<u32> {
 pub(crate) fn words<T: Copy + PartialEq + Send + Sync + 'static>(
     words: &[(&'static str, T)],
 ) -> Type<T> {
-    words_and_earlier(words, &[])
-}
-
-/// Like [`words`], and also reads the words of earlier releases.
-pub(crate) fn words_and_earlier<T: Copy + PartialEq + Send + Sync + 'static>(
-    words: &[(&'static str, T)],
-    earlier: &[(&'static str, T)],
-) -> Type<T> {
-    let names = |words: &[(&'static str, T)]| words.iter().map(|(word, _)| *word).collect();
-    let shape = Shape::Words { words: names(words), earlier: names(earlier) };
-    let (words, earlier) = (words.to_vec(), earlier.to_vec());
-    scalar(shape, move |text| match earlier.iter().find(|(word, _)| *word == text) {
-        Some((_, value)) => Ok(*value),
-        None => read::choose(&words, text),
-    })
+    let shape = Shape::Words(words.iter().map(|(word, _)| *word).collect());
+    let words = words.to_vec();
+    scalar(shape, move |text| read::choose(&words, text))
 }
 
 /// One of some words, as text.

@@ -11,11 +11,8 @@ use super::rules::Rule;
 pub(crate) enum Shape {
     Boolean,
     Integer(RangeInclusive<u32>),
-    /// One of some words. The `earlier` ones are still read, but not documented.
-    Words {
-        words: Vec<&'static str>,
-        earlier: Vec<&'static str>,
-    },
+    /// One of some words.
+    Words(Vec<&'static str>),
     Text(TextShape),
     Json(JsonShape),
     List {

@@ -85,7 +85,7 @@ fn inner(shape: &Shape) -> Option<&'static ObjectShape> {
         | Shape::Either(_, shape) => inner(shape),
         Shape::Boolean
         | Shape::Integer(_)
-        | Shape::Words { .. }
+        | Shape::Words(_)
         | Shape::Text(_)
         | Shape::Json(_)
         | Shape::Refused => None,
@@ -111,7 +111,7 @@ fn type_name(shape: &Shape) -> &'static str {
     match shape {
         Shape::Boolean => "boolean",
         Shape::Integer(_) | Shape::Json(JsonShape::Count) => "integer",
-        Shape::Words { .. } => "string",
+        Shape::Words(_) => "string",
         Shape::Text(text) => match text.format {
             Format::Any | Format::String | Format::Name | Format::OpenSloName => "string",
             Format::Number | Format::NumberOrPercent | Format::SignedNumber => "number",
@@ -142,7 +142,7 @@ fn limits(shape: &Shape) -> Vec<String> {
     match shape {
         Shape::Integer(range) => vec![format!("Range: {} to {}.", range.start(), range.end())],
         Shape::Text(text) if !text.range.is_empty() => vec![format!("Range: {}.", text.range)],
-        Shape::Words { words, .. } => vec![format!("Values: {}.", words.join(", "))],
+        Shape::Words(words) => vec![format!("Values: {}.", words.join(", "))],
         Shape::List { item, count } if *count == (0..=usize::MAX) => limits(item),
         Shape::List { item, count } => {
             [vec![format!("Items: {}.", count_text(count))], limits(item)].concat()

@@ -64,8 +64,8 @@ fn schema(shape: &Shape, pointer: &str, or_null: bool) -> Value {
             "maximum": range.end(),
             "pattern": INTEGER,
         }),
-        Shape::Words { words, earlier } => {
-            let words = words.iter().chain(earlier);
+        Shape::Words(words) => {
+            let words = words.iter();
             let numbers = words.clone().filter_map(|word| word.parse().ok().map(Value::Number));
             let all = words.map(|word| json!(word)).chain(numbers);
             json!({"enum": all.chain(or_null.then_some(Value::Null)).collect::<Value>()})

@@ -44,9 +44,9 @@ fn only_type(shape: &Shape) -> Option<&'static str> {
         Shape::Boolean => Some("boolean"),
         Shape::Integer(_) => Some("integer"),
         Shape::Map { .. } | Shape::Object(_) => Some("object"),
-        Shape::Words { words, earlier } => {
+        Shape::Words(words) => {
             let is_text = |word: &&str| word.parse::<Value>().is_err();
-            words.iter().chain(earlier).all(is_text).then_some("string")
+            words.iter().all(is_text).then_some("string")
         }
         Shape::Text(text) => match text.format {
             Format::String | Format::Duration | Format::Percent => Some("string"),
@@ -80,7 +80,7 @@ fn untyped(shape: &Shape) -> Value {
         }
         Shape::Boolean
         | Shape::Integer(_)
-        | Shape::Words { .. }
+        | Shape::Words(_)
         | Shape::Text(_)
         | Shape::Json(_)
         | Shape::Refused => {}

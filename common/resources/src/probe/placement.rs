@@ -41,7 +41,7 @@ fields! {
 
 /// Whether all probers run the probe, and otherwise how many.
 fn count() -> Type<(bool, u32)> {
-    let all = Shape::Words { words: vec!["all"], earlier: Vec::new() };
+    let all = Shape::Words(vec!["all"]);
     let shape = Shape::Either(Box::new(all), Box::new(Shape::Integer(1..=COUNT_MAX)));
     scalar(shape, |text| match int_in(&(1..=COUNT_MAX.into()), text) {
         Ok(count) => Ok((false, count as u32)),

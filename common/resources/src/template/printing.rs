@@ -1,7 +1,8 @@
 //! Prints the value of a tag such as `{{ labels }}`.
 //!
-//! Released templates print the strings in a list or a mapping with double quotes, and webhooks
-//! may read that text. The template library would use Python's single quotes.
+//! The strings in a list or a mapping get double quotes, so a stored template can put them into a
+//! JSON body. The template library would use Python's single quotes, and the webhook would reject
+//! the page.
 
 use std::fmt::{self, Debug, Formatter};
 

@@ -23,8 +23,14 @@ pub(super) fn texts(op: &mut Op) -> Vec<&mut String> {
         Op::FaultReports(op) => {
             op.reports.iter_mut().flat_map(|r| &mut r.report).flat_map(report_texts).collect()
         }
-        Op::EffectsDone(op) => op.done.iter_mut().map(|done| &mut done.error).collect(),
-        Op::TestReceiver(op) => op.answer.iter_mut().map(|answer| &mut answer.error).collect(),
+        Op::EffectsDone(op) => {
+            let all = op.done.iter_mut();
+            all.flat_map(|done| [&mut done.error, &mut done.unconfirmed_response]).collect()
+        }
+        Op::TestReceiver(op) => {
+            let all = op.answer.iter_mut();
+            all.flat_map(|answer| [&mut answer.error, &mut answer.unconfirmed_response]).collect()
+        }
         Op::PutMember(PutMember { member }) | Op::AddMember(AddMember { member }) => {
             member.iter_mut().flat_map(member_texts).collect()
         }

@@ -38,6 +38,7 @@ fn pack(run: &RunDetail) -> Vec<u8> {
     let (mut rest, mut short) = (run.clone(), ShortFields::default());
     // The alerts have their own copy, and only while a rule needs it.
     rest.certificates.clear();
+    rest.unnoticing_requests.clear();
     let numbers = run.phases.iter().map(|phase| {
         let position = PHASES.iter().position(|name| *name == phase.name)?;
         Some([position as u64, phase.start_us, phase.duration_us])

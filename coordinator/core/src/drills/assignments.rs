@@ -17,7 +17,7 @@ use super::records::{self, zone_of};
 use super::sandbox::{self, Sandbox};
 use crate::fleet::rows;
 use crate::number_key;
-use crate::state::{State, desired_changes};
+use crate::state::{Rule, State, desired_changes};
 
 /// How long a row may take, for example during a change of the leader.
 pub(super) const REPORT_US: i64 = 60 * SECOND_US;
@@ -119,6 +119,7 @@ pub(crate) fn take_row(state: &mut State, row: &ReportRow) -> bool {
         return false;
     }
     let now = state.now();
+    let has_typed_facts = state.follows(Rule::TypedFacts);
     let Some(run) = state.drill_runs.get_mut(&number_key(run)) else { return true };
     for copy in &mut run.copies {
         let is_it = |a: &DrillAssignment| a.id == row.assignment && a.prober == row.prober;
@@ -130,6 +131,9 @@ pub(crate) fn take_row(state: &mut State, row: &ReportRow) -> bool {
             copy.evaluate_at_us = now;
         } else {
             add_to_sample(&mut copy.assignments[place], row);
+            if !has_typed_facts {
+                copy.assignments[place].unnoticing_requests.clear();
+            }
         }
     }
     run.due_at_us = now;
@@ -144,6 +148,7 @@ fn add_to_sample(a: &mut DrillAssignment, row: &ReportRow) {
     for detail in &row.details {
         (a.duration_us, a.message) = (detail.duration_us, detail.message.clone());
         a.certificate_expires_s = detail.certificate_expires_s;
+        a.unnoticing_requests.clone_from(&detail.unnoticing_requests);
         a.journey.clone_from(&detail.journey);
     }
     let runs = row.outcomes.iter().flat_map(|run| std::iter::repeat_n(run, run.count as usize));

@@ -8,6 +8,7 @@
 //!
 //! For a journey, `journeys` replaces the first two stages, and nothing is measured.
 
+use probity_proto::last_release::sentences;
 use probity_proto::reason::Class;
 use probity_proto::severity::is_urgent;
 use probity_proto::times::SECOND_US;
@@ -220,10 +221,7 @@ impl Turn<'_> {
             a.certificate_expires_s == 0 && a.sample.iter().all(assignments::is_clean)
         };
         if copy.assignments.iter().all(is_unseen) {
-            let requests = copy
-                .assignments
-                .iter()
-                .find_map(|a| a.message.strip_prefix(drill_mode::UNNOTICED_BY));
+            let requests = copy.assignments.iter().find_map(sentences::unnoticing_requests);
             self.drill.findings[copy.finding as usize].requests.extend(requests);
             return Some(Outcome::Gap(DrillGap::Unseen as i32));
         }

@@ -7,10 +7,12 @@
 //! each upgrade, they take the leader's state when the command version is raised.
 
 mod episodes;
+mod former_words;
 mod pages;
 mod probers;
 mod ratios;
 mod revocations;
+mod typed_facts;
 mod zones;
 
 use probity_proto::check::CheckName;
@@ -124,6 +126,10 @@ pub(crate) fn complete(state: &mut State, before: u32) {
     // 0.6.0 could give a check two probers of one node.
     if gained.contains(&7) && state.probers.iter().any(|p| p.labels.contains_key(NODE_LABEL)) {
         rebalance::place_all(state);
+    }
+    if gained.contains(&8) {
+        former_words::replace(state);
+        typed_facts::fill(state);
     }
     revocations::complete(state);
 }

@@ -5,9 +5,6 @@
 
 use probity_proto::v1::*;
 
-/// The start of the reason that [`of_newest`] gives.
-pub(crate) const PARTIAL: &str = "the answers are partial";
-
 /// Notes a read of `time`, before its points are stored. `why` is empty if it was complete.
 pub(super) fn note(feed: &mut Feed, time: TimeRange, why: &str) {
     if why.is_empty() {
@@ -51,5 +48,5 @@ pub(crate) fn touches(ledger: &LedgerRecord, window_us: u64) -> bool {
 pub(crate) fn of_newest(ledger: &LedgerRecord) -> Option<String> {
     let feed = ledger.feed.as_ref()?;
     let is_newest = feed.partial_time?.until_us >= feed.read_until_us;
-    is_newest.then(|| format!("{PARTIAL}: {}", feed.partial))
+    is_newest.then(|| format!("the answers are partial: {}", feed.partial))
 }

@@ -78,4 +78,8 @@ rules! {
     /// prober inside the fault. Without it, a game day that 0.6.0 has finished would get another
     /// result.
     Reach = 7;
+
+    /// Facts that were only in sentences have fields of their own. Until then,
+    /// `probity_proto::last_release` reads the sentences.
+    TypedFacts = 8;
 }

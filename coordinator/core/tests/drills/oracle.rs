@@ -133,7 +133,12 @@ fn real_failure_tells_those_whom_the_drill_names_at_its_time() {
 fn broken_pager_is_a_gap_beside_a_working_chat() {
     let mut bench = Bench::new(vec![site("web", any_vote)]);
     route(&mut bench, "shop", 0);
-    let answer = Some(ReceiverAnswer { at_us: START, status: 400, error: "400".to_owned() });
+    let answer = Some(ReceiverAnswer {
+        at_us: START,
+        status: 400,
+        error: "400".to_owned(),
+        ..Default::default()
+    });
     bench.world.apply(Op::TestReceiver(TestReceiver {
         namespace: "default".into(),
         name: "pager".into(),

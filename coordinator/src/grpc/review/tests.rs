@@ -77,34 +77,19 @@ fn a_change_is_reviewed_in_pieces() {
     assert!(!delete("r99").1);
 }
 
-fn scenario(undo: &str, max_duration: &str) -> String {
+fn scenario(max_duration: &str) -> String {
     format!(
         "apiVersion: probity/v1\nkind: Scenario\nmetadata: {{name: a, namespace: shop, labels: \
          {{}}}}\nspec:\n  maxDuration: {max_duration}\n  targets: {{proxy: {{max: 1}}}}\n  steps: \
          [{{name: cut, fault: proxy.reset, target: proxy, with: {{proxy: web}}, for: 5s, undo: \
-         {undo}}}]\n"
+         supervised}}]\n"
     )
-}
-
-#[test]
-fn undo_words_of_the_first_release_keep_their_meaning() {
-    for (word, class) in [
-        ("kernel-lease", UndoClass::Automatic),
-        ("descriptor-lifetime", UndoClass::Automatic),
-        ("guardian", UndoClass::Supervised),
-        ("journal-only", UndoClass::Supervised),
-        ("irreversible", UndoClass::Permanent),
-    ] {
-        let resource = parsed(&scenario(word, "5m")).resources.remove(0).resource;
-        let Some(Spec::Scenario(spec)) = resource.spec else { panic!("{resource:?}") };
-        assert_eq!(spec.steps[0].undo(), class, "{word}");
-    }
 }
 
 /// Release 4742b6e stored the namespace in the document, and `journal-only` as class 2.
 #[test]
 fn diff_ignores_the_form_in_which_the_first_release_stored_a_resource() {
-    let mut stored = parsed(&scenario("journal-only", "5m")).resources.remove(0).resource;
+    let mut stored = parsed(&scenario("5m")).resources.remove(0).resource;
     let old_metadata = r#""metadata":{"labels":{},"name":"a","namespace":"shop"}"#;
     stored.document_json = stored.document_json.replace(r#""metadata":{"name":"a"}"#, old_metadata);
     assert!(stored.document_json.contains(old_metadata), "{}", stored.document_json);
@@ -115,7 +100,7 @@ fn diff_ignores_the_form_in_which_the_first_release_stored_a_resource() {
     state.resources.put(stored);
     let diff = |max_duration: &str| {
         let asked = ApplyRequest { dry_run: true, diff: true, ..ApplyRequest::default() };
-        let files = parsed(&scenario("journal-only", max_duration));
+        let files = parsed(&scenario(max_duration));
         let reviewed = Review::of_apply(files, asked, &Admitted::local()).expect("a review");
         let mut reply = review(&state, reviewed).2;
         assert_eq!(reply.problems, []);
@@ -157,7 +142,7 @@ fn target_that_can_never_work_is_refused_unless_its_probe_is_stored_unchanged() 
 
 #[test]
 fn unknown_alert_is_refused_unless_its_scenario_is_stored_unchanged() {
-    let text = scenario("automatic", "5m")
+    let text = scenario("5m")
         + "  abortIf: [{alert: web/dwn}]\n---\napiVersion: probity/v1\nkind: Probe\nmetadata: \
            {name: web, namespace: shop}\nspec: {target: 'http://a/', alerts: [{downFor: 1m}]}";
     let mut stored = State::new();

@@ -87,6 +87,11 @@ pub(crate) fn add_blind_check(state: &mut State, id: &str, blind: &BlindCheckRec
     }
 }
 
+/// Gives each episode today's form. `convert` must not change what the episode says.
+pub(crate) fn migrate_all(state: &mut State, convert: impl Fn(&mut EpisodeRecord)) {
+    episodes_mut(state).rewrite(convert);
+}
+
 /// Gives an episode of 0.1.0 its typed form. `timeline` is for one that has only texts.
 pub(crate) fn convert_to_facts(
     state: &mut State,

@@ -28,8 +28,8 @@ use crate::checks::results;
 use crate::checks::zones::record;
 use crate::checks::{assign, verdict};
 use crate::slo::{self, bad_runs, buckets, burn, policy};
+use crate::state::State;
 use crate::state::hosts::is_one_host;
-use crate::state::{Rule, State};
 use crate::table::Record;
 use crate::table::{pair_key, path_key};
 
@@ -225,6 +225,7 @@ fn measure(
             state.ledgers.get(&path_key([namespace, name])).zip(slo::find(state, namespace, name));
         if let Some(error) = found.and_then(|(l, (_, spec))| burn::source_error(state, l, spec)) {
             missing.source_error = error;
+            missing.set_trouble(SourceTrouble::Missing);
         }
     }
     let checks = subjects::checks_of(state, namespace, alert.source());

@@ -10,7 +10,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use probity_proto::ResourceKind;
-use probity_proto::receiver_kind::unconfirmed_answer;
 use probity_proto::suggested;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
@@ -42,6 +41,14 @@ pub struct Answer {
     pub unconfirmed: Option<String>,
 }
 
+impl Answer {
+    fn new(at_us: i64, status: u32, error: &str, unconfirmed: Option<&str>) -> Answer {
+        let error = if unconfirmed.is_some() { "" } else { error };
+        let unconfirmed = unconfirmed.map(str::to_owned);
+        Answer { at_us, status, error: error.to_owned(), unconfirmed }
+    }
+}
+
 /// For each receiver, the result of the latest attempt to notify it.
 #[derive(Debug, Clone, Default)]
 pub struct Answers(BTreeMap<Key, Answer>);
@@ -64,14 +71,9 @@ impl Answers {
         }
         // A delivery also has an error if only some replicas of an Alertmanager accepted it.
         let failed = row.attempts > 0 || row.delivered_revision == 0;
-        let is_unconfirmed = unconfirmed_answer(&row.last_error).is_some();
-        let error = if failed || is_unconfirmed { &row.last_error } else { "" };
-        self.keep_newest(
-            path_key([&row.namespace, &row.receiver]),
-            row.attempted_at_us,
-            row.last_status,
-            error,
-        );
+        let error = if failed { &row.last_error } else { "" };
+        let answer = Answer::new(row.attempted_at_us, row.last_status, error, row.unconfirmed());
+        self.keep_newest(path_key([&row.namespace, &row.receiver]), answer);
     }
 
     /// Records the result of a test notification. Does nothing if a newer result is already
@@ -79,7 +81,8 @@ impl Answers {
     pub fn add_test(&mut self, test: &ReceiverTestRecord) {
         if let Some(answer) = &test.answer {
             let key = path_key([&test.namespace, &test.receiver]);
-            self.keep_newest(key, answer.at_us, answer.status, &answer.error);
+            let ReceiverAnswer { at_us, status, error, .. } = answer;
+            self.keep_newest(key, Answer::new(*at_us, *status, error, answer.unconfirmed()));
         }
     }
 
@@ -91,12 +94,10 @@ impl Answers {
         (is_newest && !newest.error.is_empty()).then_some(newest.error.as_str())
     }
 
-    fn keep_newest(&mut self, receiver: Key, at_us: i64, status: u32, error: &str) {
+    fn keep_newest(&mut self, receiver: Key, answer: Answer) {
         let newest = self.0.entry(receiver).or_default();
-        if newest.at_us <= at_us {
-            let unconfirmed = unconfirmed_answer(error).map(str::to_owned);
-            let error = if unconfirmed.is_some() { "" } else { error };
-            *newest = Answer { at_us, status, error: error.to_owned(), unconfirmed };
+        if newest.at_us <= answer.at_us {
+            *newest = answer;
         }
     }
 

@@ -8,7 +8,6 @@
 //! people get only the newest state of that alert, not one message for each firing.
 
 use probity_proto::ResourceKind;
-use probity_proto::receiver_kind::unconfirmed_answer;
 use probity_proto::v1::*;
 
 use super::deleted_receivers;
@@ -118,11 +117,12 @@ pub(crate) fn replace_earlier(state: &mut State, key: &str) {
     if let Some(new) = state.outbox.get_mut(key) {
         new.undelivered_since_us = oldest.undelivered_since_us;
         new.last_error.clone_from(&oldest.last_error);
+        new.unconfirmed_response.clone_from(&oldest.unconfirmed_response);
         new.replaced = replaced.iter().map(|row| row.replaced + 1).sum();
     }
 }
 
 /// Whether a chat has taken the message without its usual answer, so that nobody may have seen it.
 pub(crate) fn is_unconfirmed(row: &OutboxRecord) -> bool {
-    unconfirmed_answer(&row.last_error).is_some()
+    row.unconfirmed().is_some()
 }

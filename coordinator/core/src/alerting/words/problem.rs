@@ -1,6 +1,7 @@
 //! Words for each kind of problem: what is broken, how badly, why, and what to do.
 
 use probity_proto::check::CheckName;
+use probity_proto::last_release::sentences;
 use probity_proto::text::printable;
 use probity_proto::times::{LocalTime, duration, exact};
 use probity_proto::v1::alert_evidence::{
@@ -17,7 +18,6 @@ use crate::alerting::{AlertSource, HasSource};
 use crate::slo;
 use crate::slo::buckets::scaled;
 use crate::slo::impossible::IMPOSSIBLE;
-use crate::slo::partial::PARTIAL;
 use crate::state::State;
 
 /// The annotation with the name that people read instead of the probe's.
@@ -128,9 +128,10 @@ fn past_outage(subject: &str, outage: &PastOutage, now: i64, zone: LocalTime<'_>
 
 fn no_data(name: &str, missing: &alert_evidence::NoData) -> String {
     let alert_evidence::NoData { probe, source_error, .. } = missing;
-    if source_error.starts_with(PARTIAL) {
+    let trouble = sentences::source_trouble(missing);
+    if trouble == SourceTrouble::Partial {
         format!("SLO {name} may lack data: {source_error}")
-    } else if source_error.starts_with(IMPOSSIBLE) {
+    } else if trouble == SourceTrouble::Impossible {
         format!("SLO {name} has an uncertain budget: {source_error}")
     } else if !source_error.is_empty() {
         format!("SLO {name} has no data: {source_error}")

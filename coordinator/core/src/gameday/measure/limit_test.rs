@@ -1,7 +1,6 @@
 //! The stages of the test for a rate limit, and the runs on which it decides. `rate_limits` says
 //! when a stage changes.
 
-use std::collections::BTreeSet;
 use std::ops::Range;
 
 use probity_proto::check::CheckName;
@@ -60,12 +59,6 @@ pub(super) struct Counts {
 }
 
 impl Counts {
-    pub(super) fn of(day: &GameDayRecord, probe: &str, time: Range<i64>) -> Counts {
-        let failed = BTreeSet::from_iter(failures(day, probe, 0).map(|bad| &bad.check));
-        let all = day.evidence.iter().flat_map(|evidence| &evidence.streaks);
-        Counts::sum(all.filter(|streak| failed.contains(&streak.check)), time)
-    }
-
     pub(super) fn sum<'a>(all: impl Iterator<Item = &'a RunStreak>, time: Range<i64>) -> Counts {
         let mut counts = Counts::default();
         for streak in all.filter(|streak| !streak.is_wait) {

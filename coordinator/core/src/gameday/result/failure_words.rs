@@ -1,15 +1,21 @@
 //! Says what has happened instead of each missed expectation, for the reason of a result.
 
+use probity_proto::last_release::sentences;
 use probity_proto::times::{between, exact, measured};
 use probity_proto::v1::*;
 use probity_proto::verdict_line::{VerdictLine, word};
 use probity_proto::zone;
 
 use crate::gameday::measure::tracks;
+use crate::state::{Rule, State};
+
+/// Describes an outage that only the undo has ended.
+pub(in crate::gameday) const NOT_BACK: &str = "not back while the fault was active";
 
 /// Describes the lines of a report that failed. A text names its step if another step has the same
 /// expectation.
 pub(in crate::gameday) fn describe_failures(
+    state: &State,
     lines: &[Measured],
     has_failed: impl Fn(&Measured) -> bool,
 ) -> Vec<String> {
@@ -20,12 +26,17 @@ pub(in crate::gameday) fn describe_failures(
         }
         describe(m)
     };
-    lines.iter().filter(|m| has_failed(m)).map(with_step).collect()
+    let mut failed = Vec::from_iter(lines.iter().filter(|m| has_failed(m)).cloned());
+    if !state.follows(Rule::TypedFacts) {
+        failed.iter_mut().for_each(sentences::type_line);
+    }
+    failed.iter().map(with_step).collect()
 }
 
 fn describe(m: &Measured) -> String {
     let Measured { subject, text, note, limit, step, .. } = m;
     let within = exact(m.within_us);
+    let miss = m.miss();
     let is_late = m.measured_us > m.within_us as i64;
     match m.kind() {
         MeasuredKind::Unspecified | MeasuredKind::Undisturbed => m.what.clone(),
@@ -34,10 +45,10 @@ fn describe(m: &Measured) -> String {
         }
         MeasuredKind::Detection => format!("{subject} was not detected as down within {within}"),
         MeasuredKind::Paged => format!("{subject} did not page within {within}"),
-        MeasuredKind::Recovery if note.contains(NO_OUTAGE) => {
+        MeasuredKind::Recovery if miss == Miss::NeverBegan => {
             format!("{subject} had no lasting outage to recover from")
         }
-        MeasuredKind::Resolution if note.contains(NOT_FIRED) => {
+        MeasuredKind::Resolution if miss == Miss::NeverBegan => {
             format!("{subject} did not fire, so it could not resolve")
         }
         MeasuredKind::Recovery => format!("{subject} did not recover within {within}"),
@@ -57,7 +68,7 @@ fn describe(m: &Measured) -> String {
             let time = describe_length(m);
             let limit = if is_late { format!(" (limit {within})") } else { String::new() };
             let how =
-                if note.contains(NOT_BACK) { format!(", and {NOT_BACK}") } else { String::new() };
+                if miss == Miss::NotBack { format!(", and {NOT_BACK}") } else { String::new() };
             let Some(PartialErrors { percent, length_us }) = &m.partial_errors else {
                 let what = if m.delay() == Delay::None { "was down" } else { "gave no response" };
                 return format!("{subject} {what} for {time}{limit}{how}");
@@ -65,18 +76,18 @@ fn describe(m: &Measured) -> String {
             let errors = format!("{percent}% errors for {}", measured(*length_us as f64 / 1e6));
             format!("{subject} had {errors}, counted as an outage of {time}{limit}{how}")
         }
-        MeasuredKind::Verdict if note.contains(NOT_BACK) => format!("{subject} was {NOT_BACK}"),
+        MeasuredKind::Verdict if miss == Miss::NotBack => format!("{subject} was {NOT_BACK}"),
         MeasuredKind::Verdict => describe_verdict(m),
     }
 }
 
 fn describe_verdict(m: &Measured) -> String {
     let Measured { subject, text, limit, .. } = m;
-    match VerdictLine::of(&m.what, subject) {
+    match VerdictLine::of(m) {
         Some(VerdictLine::Reaches(verdict)) => {
             format!("{subject} was not {} within {}", word(verdict), exact(m.within_us))
         }
-        _ if text.ends_with(ERRORS) => format!("{subject} had {text} (limit {limit})"),
+        _ if m.miss() == Miss::ErrorRate => format!("{subject} had {text} (limit {limit})"),
         Some(VerdictLine::Stays(Verdict::Up)) if !m.failing_zones.is_empty() => {
             let zones = Vec::from_iter(m.failing_zones.iter().map(|name| zone::shown(name)));
             let noun = if zones.len() == 1 { "zone" } else { "zones" };
@@ -98,14 +109,3 @@ fn describe_length(m: &Measured) -> String {
         Some(_) | None => measured(m.measured_us as f64 / 1e6),
     }
 }
-
-// Released stores say only in these words how a line was missed.
-
-/// The end of the text of a line that has measured a share of errors.
-pub(in crate::gameday) const ERRORS: &str = "errors";
-/// The note of a line whose outage only the undo has ended.
-pub(in crate::gameday) const NOT_BACK: &str = "not back while the fault was active";
-/// The note of a recovery that could not be measured.
-pub(in crate::gameday) const NO_OUTAGE: &str = "there was no lasting outage to end";
-/// The same for the resolution of an alert.
-pub(in crate::gameday) const NOT_FIRED: &str = "the alert did not fire";

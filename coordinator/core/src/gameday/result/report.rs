@@ -111,7 +111,7 @@ pub(crate) fn result(
     if !doubts.is_empty() {
         return (GameDayResult::Inconclusive, doubts.join("; "));
     }
-    let failed = describe_failures(&day.measured, is_missed);
+    let failed = describe_failures(state, &day.measured, is_missed);
     if !failed.is_empty() {
         return (GameDayResult::Failed, failed.join("; "));
     }
@@ -183,7 +183,8 @@ pub(crate) fn close(state: &State, day: &mut GameDayRecord) {
     // An earlier step has missed an expectation, whatever kept a later step from beginning.
     let was_blocked = day.waiting_since_us != 0 && day.result() == GameDayResult::Inconclusive;
     let is_beyond_doubt = was_blocked && doubts(state, day).is_empty();
-    let failed = describe_failures(&day.measured, |m| m.proved || is_beyond_doubt && is_missed(m));
+    let failed =
+        describe_failures(state, &day.measured, |m| m.proved || is_beyond_doubt && is_missed(m));
     if day.result() == GameDayResult::Inconclusive && !failed.is_empty() {
         for line in day.measured.iter_mut().filter(|m| is_missed(m) && !m.proved) {
             line.unknown = !is_beyond_doubt;

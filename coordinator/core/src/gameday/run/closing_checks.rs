@@ -45,7 +45,7 @@ pub(in crate::gameday) fn advance(
     };
     let mut lines = judge::measure(state, day, plan);
     lines.retain(is_closing);
-    for failure in describe_failures(&lines, |line| !line.ok && !line.unknown) {
+    for failure in describe_failures(state, &lines, |line| !line.ok && !line.unknown) {
         day.result_reason = format!("{}; {failure}", day.result_reason);
     }
     day.measured.retain(|line| !is_closing(line));

@@ -30,7 +30,7 @@ use crate::alerting::conditions::{evidence, firing, past_outages};
 use crate::checks::{self, assign, prober_state};
 use crate::slo::buckets::{self};
 use crate::slo::{self, burn, counts_runs, find, impossible, ledger, partial, policy};
-use crate::state::{State, events};
+use crate::state::{Rule, State, events};
 use crate::table::{Key, path_key};
 use crate::{Record, maintenance};
 
@@ -75,7 +75,8 @@ pub(crate) fn evaluate_slo(state: &mut State, key: &str) {
     let missing_ppm = if paused { 0 } else { missing_ppm(state, &slo.namespace, &slo.spec.probe) };
     if !is_quiet(state, &slo, missing_ppm) {
         ledger::materialize(state, key, &slo.namespace, &slo.spec.probe);
-        evaluate_no_data(state, &slo, no_data_rule(&slo), missing_ppm, String::new());
+        let why = (SourceTrouble::Missing, String::new());
+        evaluate_no_data(state, &slo, no_data_rule(&slo), missing_ppm, why);
         let no_data = slo.policy.no_data.as_ref();
         let data_missing =
             paused || no_data.is_some_and(|r| r.missing_ppm > 0 && missing_ppm > r.missing_ppm);
@@ -111,8 +112,10 @@ fn evaluate_points(state: &mut State, key: &str, slo: &SloRules) {
     let running = probes.iter().filter(|(_, probe)| !is_paused(probe));
     let worst = running.map(|(_, probe)| (missing_ppm(state, namespace, probe), probe)).max();
     let partial = burn::counted(state, record, &slo.spec).find_map(|(l, _)| partial::of_newest(l));
-    let error = burn::source_error(state, record, &slo.spec).or(partial);
-    let (missing_ppm, error) = match (error, worst) {
+    let missing = burn::source_error(state, record, &slo.spec);
+    let is_partial = missing.is_none() && partial.is_some();
+    let trouble = if is_partial { SourceTrouble::Partial } else { SourceTrouble::Missing };
+    let (missing_ppm, error) = match (missing.or(partial), worst) {
         (Some(error), _) => (1_000_000, error),
         (None, Some((ppm, probe))) if slo.spec.probe.is_empty() => {
             (ppm, format!("the runs of probe {probe} are missing"))
@@ -128,7 +131,7 @@ fn evaluate_points(state: &mut State, key: &str, slo: &SloRules) {
         None if impossible.is_some() || no_data_rule(slo).is_none() => {
             evaluate_impossible(state, slo, impossible, missing_ppm);
         }
-        None => evaluate_no_data(state, slo, no_data_rule(slo), missing_ppm, error),
+        None => evaluate_no_data(state, slo, no_data_rule(slo), missing_ppm, (trouble, error)),
     }
     for rule in &slo.policy.rules {
         evaluate_burn_rate(state, slo, rule, paused || missing_ppm > MISSING_PPM);
@@ -231,7 +234,8 @@ fn evaluate_impossible(state: &mut State, slo: &SloRules, seen: Option<String>, 
             TICKET.clone_into(&mut rule.severity_text);
         }
         let missing_ppm = if seen.is_some() { 1_000_000 } else { 0 };
-        evaluate_no_data(state, slo, rule.as_ref(), missing_ppm, seen.unwrap_or_default());
+        let why = seen.map(|seen| (SourceTrouble::Impossible, seen)).unwrap_or_default();
+        evaluate_no_data(state, slo, rule.as_ref(), missing_ppm, why);
     }
 }
 
@@ -242,7 +246,7 @@ fn evaluate_no_data(
     slo: &SloRules,
     rule: Option<&NoDataRule>,
     missing_ppm: u32,
-    source_error: String,
+    (trouble, source_error): (SourceTrouble, String),
 ) {
     let Some(rule) = rule else { return };
     let now = state.now();
@@ -263,7 +267,8 @@ fn evaluate_no_data(
         let probe = slo.spec.probe.clone();
         let first = checks::records_of_probe(state, &slo.namespace, &probe).next();
         let of_job = first.and_then(checks::push_spec).is_some();
-        Found::from(Problem::NoData(NoData { probe, missing_ppm, of_job, source_error }))
+        let trouble = if state.follows(Rule::TypedFacts) { trouble.into() } else { 0 };
+        Found::from(Problem::NoData(NoData { probe, missing_ppm, of_job, source_error, trouble }))
     });
 }
 

@@ -40,6 +40,16 @@ impl Line {
 
     pub(super) fn judged(mut self, ok: bool, text: &str, note: String) -> Line {
         self.measured = Measured { ok, text: text.to_owned(), note, ..self.measured };
+        self.with_miss(Miss::Unspecified)
+    }
+
+    pub(super) fn with_miss(mut self, miss: Miss) -> Line {
+        self.measured.set_miss(miss);
+        self
+    }
+
+    pub(super) fn expecting(mut self, expectation: VerdictLine) -> Line {
+        expectation.store(&mut self.measured);
         self
     }
 
@@ -79,7 +89,7 @@ impl Case<'_> {
     }
 
     pub(super) fn verdict_line(&self, expectation: VerdictLine) -> Line {
-        self.line(MeasuredKind::Verdict, expectation.what(self.subject))
+        self.line(MeasuredKind::Verdict, expectation.what(self.subject)).expecting(expectation)
     }
 
     /// Whether each fault of the step had an effect, lasted for its time, and was undone.

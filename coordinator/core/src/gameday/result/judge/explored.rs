@@ -22,7 +22,8 @@ fn line(day: &GameDayRecord, plan: &GameDayPlan, impact: &Impact) -> Option<Line
         true => VerdictLine::MustSurvive,
         false => VerdictLine::IsExplored,
     };
-    let mut line = Line::new(MeasuredKind::Verdict, probe, expectation.what(probe));
+    let mut line =
+        Line::new(MeasuredKind::Verdict, probe, expectation.what(probe)).expecting(expectation);
     line.measured.step.clone_from(&step.name);
     line.stands_alone = true;
     line.position = impact.step as usize;

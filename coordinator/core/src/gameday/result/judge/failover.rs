@@ -157,6 +157,7 @@ pub(super) fn unless_undone(case: &Case<'_>, mut line: Line, outages: &[Range<i6
     {
         line.measured.ok = false;
         line.measured.note = NOT_BACK.to_owned();
+        line.measured.set_miss(Miss::NotBack);
     } else if line.measured.ok {
         let step = &steps[*first].name;
         return line

@@ -22,6 +22,7 @@ mod timed;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
+use probity_proto::last_release::sentences;
 use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
 
@@ -173,7 +174,11 @@ pub(in crate::gameday) fn measure(
             measured.proved = *stands_alone && is_final && !measured.ok && !measured.unknown;
         }
     }
-    lines.into_iter().map(|line| line.measured).collect()
+    let mut lines = Vec::from_iter(lines.into_iter().map(|line| line.measured));
+    if !state.follows(Rule::TypedFacts) {
+        lines.iter_mut().for_each(sentences::untype_line);
+    }
+    lines
 }
 
 fn lines(state: &State, day: &GameDayRecord, plan: &GameDayPlan) -> Vec<Line> {

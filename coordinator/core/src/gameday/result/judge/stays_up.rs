@@ -53,7 +53,7 @@ fn limit_lasting_errors(case: &Case<'_>, line: Line, max_ppm: u32) -> Line {
     if time.lasting_errors_ppm > max_ppm.into() {
         let rate = steady::errors_text(time.lasting_errors_ppm.next_multiple_of(100));
         let note = format!("{}; the errors continued after the fault", counts(case));
-        return line.judged(false, &rate, note);
+        return line.judged(false, &rate, note).with_miss(Miss::ErrorRate);
     }
     match time.ongoing_errors() {
         Some(errors) if case.is_current() => {

@@ -21,7 +21,6 @@ use crate::gameday::measure::pages;
 use crate::gameday::measure::step_runs::SHARE_RUNS_MIN;
 use crate::gameday::readings;
 use crate::gameday::readings::external;
-use crate::gameday::result::failure_words::ERRORS;
 use crate::slo;
 use crate::state::Rule;
 
@@ -81,7 +80,8 @@ pub(super) fn limit_errors(case: &Case<'_>, line: Line, max_ppm: u32) -> Line {
             "{bad} of {all} runs were bad during {}",
             level.as_deref().unwrap_or("the fault")
         );
-        return line.judged(false, &errors_text(share_ppm((bad, all)).next_multiple_of(100)), note);
+        let rate = errors_text(share_ppm((bad, all)).next_multiple_of(100));
+        return line.judged(false, &rate, note).with_miss(Miss::ErrorRate);
     }
     let runs = entries.map(|(_, (_, all))| all).min().unwrap_or(0);
     if runs < SHARE_RUNS_MIN && case.state.follows(Rule::Proof) {
@@ -103,7 +103,7 @@ pub(super) fn note_bad_runs(case: &Case<'_>, line: &mut Line) {
 }
 
 pub(super) fn errors_text(ppm: u64) -> String {
-    format!("{} {ERRORS}", percent::exact(ppm))
+    format!("{} errors", percent::exact(ppm))
 }
 
 /// One missed line for each unexpected page of the namespace since the first fault.

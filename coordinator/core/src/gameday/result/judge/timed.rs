@@ -19,7 +19,6 @@ use crate::gameday::measure::sightings::reading_of;
 use crate::gameday::measure::{partial_errors, step_runs};
 use crate::gameday::readings;
 use crate::gameday::readings::external;
-use crate::gameday::result::failure_words::{NO_OUTAGE, NOT_FIRED};
 use crate::slo;
 use crate::state::State;
 use crate::state::facts::Moment;
@@ -56,15 +55,20 @@ pub(super) fn lines(case: &Case<'_>, expect: &Expect) -> Vec<Line> {
         if let Some(member) = member.filter(|_| !line.measured.unknown) {
             line.measured.note = format!("from the undo of {}", member.name);
         }
-        let absent = if case.is_about_runs { NO_OUTAGE } else { NOT_FIRED };
+        let absent = if case.is_about_runs {
+            "there was no lasting outage to end"
+        } else {
+            "the alert did not fire"
+        };
         if !had_outage && !line.measured.unknown {
             line.measured.note = absent.to_owned();
+            line.measured.set_miss(Miss::NeverBegan);
         }
         // An outage that did not begin in time has no end to wait for.
         let is_awaited = had_outage || lines.iter().all(|onset| onset.is_open);
         lines.push(match is_awaited || case.doubt().is_some() {
             true => Line { is_open: line.is_open && is_awaited, ..line },
-            false => missed(line, absent.to_owned()),
+            false => missed(line, absent.to_owned()).with_miss(Miss::NeverBegan),
         });
     }
     lines
