@@ -5,6 +5,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use quick_cache::sync::Cache;
 use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, DnType, ExtendedKeyUsagePurpose, IsCa,
     KeyPair, KeyUsagePurpose,
@@ -12,10 +13,8 @@ use rcgen::{
 use rustls::ServerConfig;
 use rustls::pki_types::PrivateKeyDer;
 
-use crate::cache::Cache;
-
 /// Limits the cache of certificates. A drill needs three for each name.
-const CERTIFICATES_MAX: usize = 1_024;
+const CERTIFICATES_MAX: usize = 2_048;
 const EXPIRED_FOR: Duration = Duration::from_secs(3_600);
 
 /// The certificate that a stand-in shows.

@@ -7,17 +7,16 @@ use std::sync::Arc;
 use super::json_schema::Schema;
 use probity_proto::v1::Reason;
 use probity_resources::json::path::Effort;
+use quick_cache::sync::Cache;
 use regex::bytes::{Regex, RegexBuilder};
 use serde_json::Value;
 use serde_json_path::JsonPath;
 
 use super::Failure;
-use crate::cache::Cache;
 
-/// Limits each cache of compiled patterns (regular expressions, JSONPaths and JSON Schemas). A
-/// cache keeps up to this many recent entries, and up to this many older ones. Probes with
-/// identical patterns, such as probes from one template, need only one entry per pattern.
-const COMPILED_MAX: usize = 4_096;
+/// Limits each cache of compiled patterns (regular expressions, JSONPaths and JSON Schemas).
+/// Probes with identical patterns, such as probes from one template, share an entry.
+const COMPILED_MAX: usize = 8_192;
 /// Maximum memory of a compiled regular expression. The same limit applies when a resource is
 /// parsed.
 const REGEX_BYTES_MAX: usize = 1 << 20;

@@ -13,15 +13,14 @@ use probity_error::Context;
 use probity_proto::reason::Class;
 use probity_proto::v1::{NetOptions, Reason, ResolverServer, ResolverTransport};
 use probity_server::host_roots;
+use quick_cache::sync::Cache;
 use tokio::time::Instant;
 
-use crate::cache::Cache;
 use crate::failure::{Failure, io_reason};
 
-/// Limits the cache of resolvers for probes that name their own DNS servers. The cache has two
-/// generations, each with up to this many resolvers. An evicted resolver is created again when a
-/// run needs it.
-const RESOLVERS_MAX: usize = 256;
+/// Limits the cache of resolvers for probes that name their own DNS servers. An evicted resolver
+/// is created again when a run needs it.
+const RESOLVERS_MAX: usize = 512;
 
 type Servers = (Vec<ResolverServer>, String);
 

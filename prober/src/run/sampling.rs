@@ -10,16 +10,16 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use probity_proto::lower;
 use probity_proto::reason::Class;
 use probity_proto::v1::CheckSpec;
+use quick_cache::sync::Cache;
 
 use super::result::RunInfo;
-use crate::cache::Cache;
 
 /// How many good runs are sampled after a bad run. If a third of all runs fail, only one bad run in
 /// 3,000 follows so many good ones.
 const RUNS_AFTER_BAD: u8 = 20;
-/// The prober remembers at least this many failing checks, and at most twice as many, in about
-/// 4 MiB. Beyond that, it forgets the checks that have not run for the longest time.
-const FAILING_MAX: usize = 100_000;
+/// The prober remembers about this many failing checks. Beyond that, it forgets some that run
+/// rarely.
+const FAILING_MAX: usize = 200_000;
 const MILLION: u32 = 1_000_000;
 /// Stands for a share that no coordinator has sent yet.
 const UNKNOWN_PPM: u32 = u32::MAX;
@@ -125,9 +125,11 @@ impl Sampler {
     /// Records the outcome of a run, for the next runs of its check.
     pub(crate) fn record(&self, decision: Decision, outcome: Class) {
         match (outcome, decision.runs_left) {
-            (Class::Bad, _) => self.failing.put(decision.check, RUNS_AFTER_BAD),
-            (Class::Good, Some(..=1)) => self.failing.remove(&decision.check),
-            (Class::Good, Some(left)) => self.failing.put(decision.check, left - 1),
+            (Class::Bad, _) => self.failing.insert(decision.check, RUNS_AFTER_BAD),
+            (Class::Good, Some(..=1)) => {
+                self.failing.remove(&decision.check);
+            }
+            (Class::Good, Some(left)) => self.failing.insert(decision.check, left - 1),
             (Class::Good, None) | (Class::Missed, _) => {}
         }
     }

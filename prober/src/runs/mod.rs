@@ -13,11 +13,11 @@ use std::time::{Duration, Instant};
 use probity_proto::v1::{AssignmentSpec, CheckSpec, FailedAttempt, Reason, SecondLook};
 use probity_session::{RunDone, Session, SlotStart};
 use prost::DecodeError;
+use quick_cache::sync::Cache;
 use tokio::sync::Notify;
 use tokio_util::task::TaskTracker;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
-use crate::cache::Cache;
 use crate::config::ProberConfig;
 use crate::copies::Copies;
 use crate::kinds;
@@ -48,12 +48,11 @@ const LATENESS_MAX_US: u64 = 1_000_000;
 /// Checks are stored as encoded bytes, and each run must first decode its check. The cache saves
 /// this work for frequent checks, by keeping a decoded copy.
 const KEPT_INTERVAL_MAX_US: u64 = 2_000_000;
-/// Limits the cache of decoded checks. The cache has room for at least this many checks, and never
-/// holds more than twice as many. A check takes about 2 KiB.
+/// Limits the cache of decoded checks. A check takes about 2 KiB.
 ///
-/// Only checks with an interval of at most 2 seconds are cached. So at up to about 8,000 runs per
+/// Only checks with an interval of at most 2 seconds are cached. So at up to about 16,000 runs per
 /// second, a check stays in the cache until its next run.
-const KEPT_MAX: usize = 16_384;
+const KEPT_MAX: usize = 32_768;
 
 /// A decoded check, ready to run.
 #[derive(Debug)]
@@ -129,7 +128,7 @@ impl Shared {
         }
         let prepared = Arc::new(Prepared { packed: slot.packed.clone(), spec: slot.spec()? });
         if prepared.spec.interval_us <= KEPT_INTERVAL_MAX_US && !slot.is_copy {
-            self.prepared.put(slot.assignment, prepared.clone());
+            self.prepared.insert(slot.assignment, prepared.clone());
         } else {
             // An earlier version of the check may have had a shorter interval.
             self.prepared.remove(&slot.assignment);

@@ -16,14 +16,14 @@ use probity_error::{Context, Error};
 use probity_proto::secret_uses::Destinations;
 use probity_rpc::kept_secrets::KeptSecrets;
 use probity_rpc::secrets::{self, ReadError, allowed};
+use quick_cache::sync::{Cache, DefaultLifecycle};
+use quick_cache::{DefaultHashBuilder, OptionsBuilder, UnitWeighter};
 
-use crate::cache::Cache;
 use team::Coordinators;
 
 /// Limits the cache of "lent" secrets, which are the secrets that come from a blackbox_exporter
-/// configuration. The cache has room for at least this many secrets, and never holds more than
-/// twice as many.
-const LENT_MAX: usize = 1_024;
+/// configuration.
+const LENT_MAX: usize = 2_048;
 
 /// What a probe does with a secret.
 #[derive(Debug, Clone, Copy)]
@@ -60,6 +60,19 @@ impl std::fmt::Debug for Secrets {
     }
 }
 
+/// A run fails if its lent secret is evicted before it reads it. So half of the cache is for new
+/// entries, and a secret outlives at least `LENT_MAX / 2` later ones.
+fn lent_cache() -> Cache<String, Arc<str>> {
+    let options = OptionsBuilder::new()
+        .weight_capacity(LENT_MAX as u64)
+        .shards(1)
+        .hot_allocation(0.5)
+        .build()
+        .expect("the capacity is set");
+    let hasher = DefaultHashBuilder::default();
+    Cache::with_options(options, UnitWeighter, hasher, DefaultLifecycle::default())
+}
+
 impl Secrets {
     pub(crate) fn new(
         dir: Option<PathBuf>,
@@ -67,7 +80,7 @@ impl Secrets {
         given: BTreeMap<String, String>,
     ) -> Secrets {
         let own = BTreeSet::new();
-        let lent = Arc::new(Cache::new(LENT_MAX));
+        let lent = Arc::new(lent_cache());
         Secrets { dir, need_allow, own, given, lent, of_kubernetes: None }
     }
 
@@ -90,7 +103,7 @@ impl Secrets {
             "lent-{}",
             digest.as_ref().iter().map(|b| format!("{b:02x}")).collect::<String>()
         );
-        self.lent.put(name.clone(), value.into());
+        self.lent.insert(name.clone(), value.into());
         name
     }
 

@@ -6,12 +6,11 @@
 use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 
+use quick_cache::sync::Cache;
 use tokio::time::Instant;
 
-use crate::cache::Cache;
-
-/// The memory holds up to this many recently used choices, plus as many older ones.
-const CHOICES_MAX: usize = 16_384;
+/// The memory holds up to this many choices.
+const CHOICES_MAX: usize = 32_768;
 /// After this time, a check tries rustls again.
 const CHOICE_LIFETIME: Duration = Duration::from_secs(3_600);
 
@@ -88,7 +87,7 @@ impl Choices {
     }
 
     pub(crate) fn remember(&self, server: ServerKey, choice: Choice, now: Instant) {
-        self.known.put(server, (choice, now + CHOICE_LIFETIME));
+        self.known.insert(server, (choice, now + CHOICE_LIFETIME));
     }
 
     pub(crate) fn forget(&self, server: ServerKey) {

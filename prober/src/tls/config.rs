@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use probity_proto::v1::{Reason, TlsOptions};
 use probity_server::host_roots::{self, Roots};
+use quick_cache::sync::Cache;
 use rustls::ClientConfig;
 use rustls::client::Resumption;
 use rustls::crypto::CryptoProvider;
@@ -16,15 +17,12 @@ use super::choice::Choices;
 use super::judge::{Chains, Judge};
 use super::settings::{Identity, Settings, Version, unusable_identity};
 use super::verifier::{Demand, RecordingVerifier};
-use crate::cache::Cache;
 use crate::failure::Failure;
 
-/// Limits the cache of TLS configurations. The cache holds up to this many recently used
-/// configurations, plus as many older ones. A configuration takes a few kilobytes.
-const CONFIGS_MAX: usize = 512;
-/// Limits the cache of verified certificate chains. The cache holds up to this many recently used
-/// chains, plus as many older ones.
-const CHAINS_MAX: usize = 2_048;
+/// Limits the cache of TLS configurations. A configuration takes a few kilobytes.
+const CONFIGS_MAX: usize = 1_024;
+/// Limits the cache of verified certificate chains.
+const CHAINS_MAX: usize = 4_096;
 
 /// The options of a probe, the protocols to offer, and the client's certificate and key in PEM.
 pub(super) type ConfigKey = (TlsOptions, Vec<Vec<u8>>, String);

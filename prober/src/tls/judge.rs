@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use probity_resources::oddity::Oddity;
+use quick_cache::sync::Cache;
 use rustls::pki_types::CertificateDer;
 
 use super::authorities::Authorities;
@@ -14,7 +15,6 @@ use super::link::{Key, Link};
 use super::name::{Name, NameSource};
 use super::refusal::Refusal;
 use super::trust::{self, Algorithms, Trust};
-use crate::cache::Cache;
 
 /// A chain is verified again after this time. A root that no path has used may have become valid.
 const VERDICT_S_MAX: i64 = 3_600;
@@ -70,7 +70,7 @@ impl Judge {
             Some(examined) => examined,
             None => {
                 let examined = Arc::new(self.examine(key.1.clone(), now_s)?);
-                self.chains.put(key, examined.clone());
+                self.chains.insert(key, examined.clone());
                 examined
             }
         };

@@ -11,14 +11,14 @@ use axum::response::{IntoResponse, Response};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use probity_server::connections::Owner;
 use probity_server::listen::Link;
+use quick_cache::sync::Cache;
 use ring::digest::{SHA256, digest};
 use tokio::sync::Semaphore;
 
 use super::file::{RateLimit, WebConfig, WebFile};
-use crate::cache::Cache;
 
 /// How many right passwords are remembered, because bcrypt takes about 50 ms for each.
-const REMEMBERED_MAX: usize = 128;
+const REMEMBERED_MAX: usize = 256;
 
 /// The state of the checks.
 #[derive(Debug)]
@@ -75,7 +75,7 @@ impl Access {
         });
         let is_right = verifying.await.unwrap_or(false) && own_hash.is_some();
         if is_right {
-            self.accepted.put(key, ());
+            self.accepted.insert(key, ());
         }
         is_right
     }

@@ -15,11 +15,11 @@ use jiff::Timestamp;
 use probity_proto::v1::*;
 use probity_resources::registered_name;
 use prost::Message;
+use quick_cache::sync::Cache;
 use tokio::time::timeout_at;
 
 use super::http;
 use super::runnable::{Protocol, Runnable};
-use crate::cache::Cache;
 use crate::run::{Attempt, Failure, Oddity, Procedure};
 use crate::telemetry::trace::KindSpan;
 use crate::tls::Effects;
@@ -35,9 +35,9 @@ const ANSWER_AGE_S_MAX: i64 = 4 * DAY_S;
 const LEFT_AFTER_GRACE_S: i64 = (365 - 45) * DAY_S;
 /// IANA's list has less than a tenth of this size.
 const BODY_BYTES_MAX: u64 = 1 << 20;
-/// Limits for one generation of each cache.
-const DOMAINS_MAX: usize = 50_000;
-const LISTS_MAX: usize = 4;
+/// The limits of the two caches.
+const DOMAINS_MAX: usize = 100_000;
+const LISTS_MAX: usize = 8;
 /// The requests end this long before the attempt, whose own time-out would make the run bad.
 const TIMEOUT_MARGIN: Duration = Duration::from_millis(50);
 
@@ -177,7 +177,7 @@ async fn run(attempt: &mut Attempt<'_>, check: &DomainCheck) -> Result<(), Failu
     if known.is_due(now_s, warn_s) {
         let outcome = ask_registry(attempt, check, &name, &known, now_s).await;
         known.note(now_s, outcome);
-        domains.put(key, known.clone());
+        domains.insert(key, known.clone());
     }
     let name = &check.name;
     let registration = known.usable(now_s).ok_or_else(|| unknown(&known.error))?;
@@ -271,7 +271,7 @@ async fn registries(
     }
     let list = serde_json::from_slice::<Registries>(&fetch(attempt, url).await?.body);
     let list = Arc::new(list.map_err(|_| unknown(format!("{url} is not a list of registries")))?);
-    lists.put(key, (now_s, list.clone()));
+    lists.insert(key, (now_s, list.clone()));
     Ok(list)
 }
 

@@ -5,14 +5,13 @@ use std::time::Duration;
 
 use probity_proto::v1::{HttpCheck, SeenCertificate};
 use prost::Message;
+use quick_cache::sync::Cache;
 use tokio::time::Instant;
 
 use super::step::Step;
-use crate::cache::Cache;
 
-/// Maximum number of tokens in one generation of the cache. The cache keeps two generations: a
-/// young one and an old one.
-const TOKENS_MAX: usize = 1_024;
+/// Maximum number of tokens in the cache.
+const TOKENS_MAX: usize = 2_048;
 /// Status 403 usually means a missing permission, which a new token does not change. Issuers limit
 /// or bill their tokens, so that status replaces a token only once in this time.
 const REPLACEMENT_PAUSE: Duration = Duration::from_secs(60);
@@ -62,7 +61,7 @@ impl Tokens {
     }
 
     pub(super) fn put(&self, key: TokenKey, token: Token) {
-        self.tokens.put(key, Arc::new(token));
+        self.tokens.insert(key, Arc::new(token));
     }
 
     /// Removes a token that the target rejected, so that the next request fetches a new one.
@@ -75,7 +74,7 @@ impl Tokens {
         if self.replaced.get(key).is_some_and(|at| at.elapsed() < REPLACEMENT_PAUSE) {
             return false;
         }
-        self.replaced.put(key.clone(), Instant::now());
+        self.replaced.insert(key.clone(), Instant::now());
         self.forget(key);
         true
     }

@@ -12,7 +12,7 @@ const COORDINATOR: &str = "lib fuzz start web grpc secret_uses drafts form_secre
     revocation_text";
 /// All modules, the highest first.
 const PROBER: &str = "lib fuzz driver runs config oneshot blackbox copies second_look selfcheck \
-    kinds telemetry net run tls secrets connection store error failure cache";
+    kinds telemetry net run tls secrets connection store error failure";
 const CRATES: [(&str, &str); 2] = [("coordinator/src/", COORDINATOR), ("prober/src/", PROBER)];
 
 /// The files of `src/cmd/` that are used outside their group, each with the folders that use it.
