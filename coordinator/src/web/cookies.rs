@@ -5,6 +5,7 @@
 //! ends when the token expires or is revoked.
 
 use axum::http::{HeaderMap, HeaderValue, header};
+use cookie::Cookie;
 use jiff::tz::TimeZone;
 use probity_pages::Zone;
 use probity_server::web::authorization;
@@ -23,8 +24,8 @@ const SESSION_S: u32 = 30 * 86_400;
 pub(super) fn cookie<'a>(request: &'a HeaderMap, name: &str) -> Option<&'a str> {
     let lines = request.get_all(header::COOKIE).iter();
     let pairs = lines.flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
-    let mut pairs = pairs.filter_map(|pair| str::from_utf8(pair).ok());
-    pairs.find_map(|pair| pair.trim().strip_prefix(name)?.strip_prefix('='))
+    let mut cookies = pairs.filter_map(|pair| Cookie::parse(str::from_utf8(pair).ok()?).ok());
+    cookies.find(|cookie| cookie.name() == name)?.value_raw()
 }
 
 /// Sets a cookie that scripts cannot read. An empty value removes the cookie. The cookie has
@@ -83,6 +84,12 @@ mod tests {
         assert!(lines.iter().all(|line| line.len() < 4_096));
         let pairs: Vec<_> = lines.iter().filter_map(|line| line.split(';').next()).collect();
         assert_eq!(session(&request(&pairs.join("; "))), Some(token));
+    }
+
+    /// A browser lets a sibling host set such a cookie, because its name lacks the prefix.
+    #[test]
+    fn unicode_space_before_the_prefix_does_not_name_the_session() {
+        assert_eq!(session(&request(&format!("a=b; \u{2000}{SESSION}-0=token"))), None);
     }
 
     #[test]

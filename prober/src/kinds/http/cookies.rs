@@ -4,9 +4,10 @@
 //! cookies end with the last redirect. The next request of a probe gets only those that it
 //! captures, because it may test that a page rejects an anonymous user.
 //!
-//! This module does not use a cookie crate. Those crates also offer long-term storage and a list of
-//! public suffixes, and one short chain of redirects needs neither.
+//! The crate cookie parses the headers. This module decides which URL gets which cookie: one short
+//! chain of redirects needs neither long-term storage nor a list of public suffixes.
 
+use cookie::time::OffsetDateTime;
 use http::header::{HeaderMap, HeaderValue, SET_COOKIE};
 use http::{Uri, uri::Scheme};
 
@@ -101,54 +102,33 @@ fn parse(uri: &Uri, text: &str) -> Option<(Cookie, bool)> {
     if text.len() > COOKIE_BYTES_MAX {
         return None;
     }
-    let mut parts = text.split(';');
-    let (name, value) = parts.next()?.split_once('=')?;
+    let parsed = cookie::Cookie::parse(text).ok()?;
     let host = uri.host()?.to_ascii_lowercase();
-    let folder = uri.path().rsplit_once('/').map_or("", |(folder, _)| folder);
-    let mut cookie = Cookie {
-        name: name.trim().to_owned(),
-        value: value.trim().to_owned(),
-        host,
-        with_subdomains: false,
-        path: if folder.is_empty() { "/".to_owned() } else { folder.to_owned() },
-        only_https: false,
+    let domain = parsed.domain().map(str::to_ascii_lowercase);
+    // Reject a parent domain without a dot, such as `com`: its hosts have many owners.
+    if let Some(domain) = &domain
+        && *domain != host
+        && !(domain.contains('.') && is_below(&host, domain))
+    {
+        return None;
+    }
+    let folder = uri.path().rsplit_once('/').map(|(folder, _)| folder);
+    let path = [parsed.path(), folder].into_iter().flatten().find(|path| path.starts_with('/'));
+    let cookie = Cookie {
+        name: parsed.name().to_owned(),
+        value: parsed.value().to_owned(),
+        with_subdomains: domain.is_some(),
+        host: domain.unwrap_or(host),
+        path: path.unwrap_or("/").to_owned(),
+        only_https: parsed.secure() == Some(true),
         header: text.to_owned(),
     };
-    let mut is_removed = false;
-    let mut has_age = false;
-    for part in parts {
-        let (key, value) = part.split_once('=').unwrap_or((part, ""));
-        let value = value.trim();
-        match key.trim().to_ascii_lowercase().as_str() {
-            "domain" => {
-                let domain = value.trim_start_matches('.').to_ascii_lowercase();
-                // Reject a parent domain without a dot, such as `com`: its hosts have many owners.
-                if domain != cookie.host
-                    && !(domain.contains('.') && is_below(&cookie.host, &domain))
-                {
-                    return None;
-                }
-                cookie.host = domain;
-                cookie.with_subdomains = true;
-            }
-            "path" if value.starts_with('/') => cookie.path = value.to_owned(),
-            "secure" => cookie.only_https = true,
-            // `max-age` takes precedence over `expires`.
-            "max-age" => {
-                (has_age, is_removed) = (true, value.parse::<i64>().is_ok_and(|age| age <= 0));
-            }
-            "expires" if !has_age => is_removed = is_past(value),
-            _ => {}
-        }
-    }
-    (!cookie.name.is_empty()).then_some((cookie, is_removed))
-}
-
-/// Whether a date such as `Thu, 01 Jan 1970 00:00:00 GMT` is in the past. The form `01-Jan-1970` is
-/// accepted too.
-fn is_past(date: &str) -> bool {
-    let date = jiff::fmt::rfc2822::parse(&date.replace('-', " "));
-    date.is_ok_and(|date| date.timestamp() < jiff::Timestamp::now())
+    // `Max-Age` takes precedence over `Expires`.
+    let is_removed = match parsed.max_age() {
+        Some(age) => age.is_zero(),
+        None => parsed.expires_datetime().is_some_and(|end| end < OffsetDateTime::now_utc()),
+    };
+    Some((cookie, is_removed))
 }
 
 #[cfg(test)]
