@@ -1,7 +1,7 @@
 //! Probes a service by the gRPC health checking protocol (grpc/grpc, doc/health-checking.md). It
 //! uses its own HTTP/2 connection, so that each phase can be measured.
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use http::header::{HeaderName, HeaderValue};
 use http::{HeaderMap, Request, Response, Uri, header};
@@ -11,6 +11,7 @@ use hyper::client::conn::http2;
 use hyper_util::rt::TokioIo;
 use opentelemetry::KeyValue;
 use probity_proto::v1::{DrillMode, GrpcCheck, Reason, SecretHeader, TlsOptions};
+use prost::Message;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::Instant;
 use tonic::Code;
@@ -328,65 +329,33 @@ fn check_response(
     }
 }
 
-/// Encodes a HealthCheckRequest (field 1: service), uncompressed.
+#[derive(Message)]
+struct HealthCheckRequest {
+    #[prost(string, tag = "1")]
+    service: String,
+}
+
+#[derive(Message)]
+struct HealthCheckResponse {
+    /// An index into [`STATUSES`].
+    #[prost(uint64, tag = "1")]
+    status: u64,
+}
+
+/// Encodes the body of a request, uncompressed.
 fn encode_request(service: &str) -> Bytes {
-    let mut message = BytesMut::new();
-    if !service.is_empty() {
-        message.extend_from_slice(&[0x0a]);
-        let mut length = service.len();
-        while length >= 0x80 {
-            message.extend_from_slice(&[length as u8 | 0x80]);
-            length >>= 7;
-        }
-        message.extend_from_slice(&[length as u8]);
-        message.extend_from_slice(service.as_bytes());
-    }
-    let mut out = BytesMut::with_capacity(PREFIX_BYTES + message.len());
-    out.extend_from_slice(&[0]);
-    out.extend_from_slice(&(message.len() as u32).to_be_bytes());
-    out.extend_from_slice(&message);
-    out.freeze()
+    let message = HealthCheckRequest { service: service.to_owned() }.encode_to_vec();
+    let length = (message.len() as u32).to_be_bytes();
+    [&[0][..], &length, &message].concat().into()
 }
 
-/// Decodes the status of a HealthCheckResponse (field 1, an enum). If the field is repeated, the
-/// last one counts. Unknown fields are skipped.
+/// Decodes the status in the body of a response, which must be one uncompressed message.
 fn decode_status(body: &[u8]) -> Option<u64> {
-    let (prefix, rest) = body.split_at_checked(PREFIX_BYTES)?;
-    let length = u32::from_be_bytes([prefix[1], prefix[2], prefix[3], prefix[4]]) as usize;
-    let mut message = (prefix[0] == 0 && rest.len() == length).then_some(rest)?;
-    let mut status = 0;
-    while !message.is_empty() {
-        let key = varint(&mut message)?;
-        match key & 7 {
-            0 => {
-                let value = varint(&mut message)?;
-                if key >> 3 == 1 {
-                    status = value;
-                }
-            }
-            1 => message = message.get(8..)?,
-            2 => {
-                let length = usize::try_from(varint(&mut message)?).ok()?;
-                message = message.get(length..)?;
-            }
-            5 => message = message.get(4..)?,
-            _ => return None,
-        }
+    let (&[is_compressed, length @ ..], message) = body.split_first_chunk::<PREFIX_BYTES>()?;
+    if is_compressed != 0 || u32::from_be_bytes(length) as usize != message.len() {
+        return None;
     }
-    Some(status)
-}
-
-fn varint(bytes: &mut &[u8]) -> Option<u64> {
-    let mut value = 0u64;
-    for shift in (0..64).step_by(7) {
-        let (first, rest) = bytes.split_first()?;
-        *bytes = rest;
-        value |= u64::from(first & 0x7f) << shift;
-        if first & 0x80 == 0 {
-            return Some(value);
-        }
-    }
-    None
+    Some(HealthCheckResponse::decode(message).ok()?.status)
 }
 
 /// Decodes arbitrary bytes as a gRPC health response, and ignores the result. The fuzzer in
