@@ -8,6 +8,8 @@ use std::fs::File;
 use std::io::{self, ErrorKind, Read};
 use std::path::Path;
 
+use encoding_rs::{UTF_8, UTF_16BE, UTF_16LE};
+
 /// Reads a text file of at most `bytes_max` bytes.
 pub fn read_file(path: &Path, bytes_max: u64) -> io::Result<String> {
     read(File::open(path)?, bytes_max)
@@ -53,33 +55,19 @@ impl std::error::Error for NotText {}
 pub fn decode(bytes: Vec<u8>) -> Result<String, NotText> {
     // Without a byte order mark, the zero byte of a first ASCII character shows UTF-16 (YAML 1.2,
     // section 5.2).
-    let text = match bytes.as_slice() {
+    let encoding = match bytes.as_slice() {
         [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => return Err(NotText::Line(1)),
         [0x30, 0x80..=0x84, ..] => return Err(NotText::Der),
-        [0xff, 0xfe, ..] | [1..=0x7f, 0, ..] => utf16(&bytes, u16::from_le_bytes)?,
-        [0xfe, 0xff, ..] | [0, 1..=0x7f, ..] => utf16(&bytes, u16::from_be_bytes)?,
-        _ => String::from_utf8(bytes)
-            .map_err(|e| after(&e.as_bytes()[..e.utf8_error().valid_up_to()]))?,
+        [0xff, 0xfe, ..] | [1..=0x7f, 0, ..] => UTF_16LE,
+        [0xfe, 0xff, ..] | [0, 1..=0x7f, ..] => UTF_16BE,
+        _ => UTF_8,
     };
-    Ok(match text.strip_prefix('\u{feff}') {
-        Some(rest) => rest.to_owned(),
-        None => text,
-    })
-}
-
-fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, NotText> {
-    let (pairs, rest) = bytes.as_chunks();
-    let mut text = String::with_capacity(pairs.len());
-    for decoded in char::decode_utf16(pairs.iter().copied().map(unit)) {
-        let character = decoded.map_err(|_| after(text.as_bytes()))?;
-        text.push(character);
+    let (text, has_errors) = encoding.decode_with_bom_removal(&bytes);
+    if has_errors {
+        let valid = text.chars().take_while(|c| *c != char::REPLACEMENT_CHARACTER);
+        return Err(NotText::Line(valid.filter(|c| *c == '\n').count() + 1));
     }
-    if rest.is_empty() { Ok(text) } else { Err(after(text.as_bytes())) }
-}
-
-/// The error for the byte that follows `valid`.
-fn after(valid: &[u8]) -> NotText {
-    NotText::Line(valid.iter().filter(|byte| **byte == b'\n').count() + 1)
+    Ok(text.into_owned())
 }
 
 #[cfg(test)]
