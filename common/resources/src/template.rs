@@ -9,6 +9,7 @@
 
 use std::io::{self, Write};
 
+use html_escape::encode_double_quoted_attribute;
 use minijinja::machinery::{Span, Token, ast, parse, tokenize};
 use minijinja::syntax::SyntaxConfig;
 use minijinja::value::{Serde, Value, ValueKind, ValueOrKwargs};
@@ -16,7 +17,7 @@ use minijinja::{Environment, Error, ErrorKind};
 use probity_proto::text::shorten;
 
 use super::read::suggest;
-pub use escaping::{Escaping, html};
+pub use escaping::Escaping;
 use printing::printed;
 
 mod escaping;
@@ -341,7 +342,9 @@ fn environment() -> Environment<'static> {
     environment.add_filter("truncate", |value: Value, length: usize| {
         text(&value).map(|t| shorten(&t, length))
     });
-    environment.add_filter("html", |value: Value| escaped(&value, escaping::html));
+    environment.add_filter("html", |value: Value| {
+        escaped(&value, |text| encode_double_quoted_attribute(text).into_owned())
+    });
     environment.add_filter("markdown", |value: Value| escaped(&value, escaping::markdown));
     environment.add_filter("no_mentions", |value: Value| escaped(&value, escaping::no_mentions));
     environment.add_filter(

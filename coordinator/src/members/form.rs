@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use data_encoding::HEXLOWER;
 use probity_coordinator_node::{Node, ProposeError};
 use probity_proto::v1::*;
 use probity_rpc::client::channel;
@@ -20,7 +21,7 @@ pub(crate) fn formation_of(attempt: u32, members: Vec<MemberRecord>) -> Formatio
     numbers.push(attempt.into());
     let bytes: Vec<u8> = numbers.into_iter().flat_map(u64::to_be_bytes).collect();
     let digest = ring::digest::digest(&ring::digest::SHA256, &bytes);
-    let cluster_id = digest.as_ref().iter().take(8).map(|byte| format!("{byte:02x}")).collect();
+    let cluster_id = HEXLOWER.encode(&digest.as_ref()[..8]);
     Formation { cluster_id, attempt, members }
 }
 

@@ -8,6 +8,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use data_encoding::HEXLOWER;
 use ring::digest::{SHA256, digest};
 use tokio::time::timeout;
 
@@ -23,7 +24,7 @@ pub(super) struct RefreshToken {
 }
 
 fn hash(text: &str) -> String {
-    probity_rpc::tls::hex(&digest(&SHA256, text.as_bytes()).as_ref()[..16])
+    HEXLOWER.encode(&digest(&SHA256, text.as_bytes()).as_ref()[..16])
 }
 
 impl RefreshToken {

@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use ipnet::IpNet;
 use probity_proto::v1::HttpProxy;
 use probity_resources::blackbox::{Proxy, ProxySource, proxy_url};
 
@@ -51,8 +52,8 @@ pub(super) fn is_direct(no_proxy: &str, to: Destination<'_>) -> bool {
     let host = to.host.trim_matches(['[', ']']).to_ascii_lowercase();
     let address = host.parse().ok().or(to.address).map(|ip: IpAddr| ip.to_canonical());
     let matches = |entry: &str| {
-        if let Some((network, bits)) = entry.split_once('/') {
-            return address.is_some_and(|address| is_in_network(address, network, bits));
+        if let Ok(network) = entry.parse::<IpNet>() {
+            return address.is_some_and(|address| network.contains(&address));
         }
         let (name, port) = match entry.rsplit_once(':') {
             Some((name, port)) if name.ends_with(']') || !name.contains(':') => (name, port),
@@ -72,15 +73,6 @@ pub(super) fn is_direct(no_proxy: &str, to: Destination<'_>) -> bool {
     host == "localhost"
         || address.is_some_and(|address| address.is_loopback())
         || no_proxy.to_ascii_lowercase().split(',').map(str::trim).any(matches)
-}
-
-fn is_in_network(address: IpAddr, network: &str, bits: &str) -> bool {
-    let common_bits = match (address, network.parse()) {
-        (IpAddr::V4(a), Ok(IpAddr::V4(b))) => (a.to_bits() ^ b.to_bits()).leading_zeros(),
-        (IpAddr::V6(a), Ok(IpAddr::V6(b))) => (a.to_bits() ^ b.to_bits()).leading_zeros(),
-        _ => return false,
-    };
-    bits.parse().is_ok_and(|bits: u32| common_bits >= bits)
 }
 
 #[cfg(test)]

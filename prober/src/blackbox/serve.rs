@@ -10,6 +10,7 @@ use axum::extract::{RawQuery, State};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{Html, IntoResponse, Response};
 use axum::routing::{get, post};
+use html_escape::encode_quoted_attribute as escaped;
 use probity_resources::blackbox::{Module, Prober};
 
 use super::Exporter;
@@ -210,15 +211,6 @@ async fn index(State(exporter): State<Arc<Exporter>>) -> Html<String> {
     ))
 }
 
-/// Escapes text for HTML, because a target can contain any text.
-fn escaped(text: &str) -> String {
-    text.replace('&', "&amp;")
-        .replace('<', "&lt;")
-        .replace('>', "&gt;")
-        .replace('"', "&quot;")
-        .replace('\'', "&#39;")
-}
-
 /// Serves as the entry point for tests/fuzz. Splits `bytes` into a time-out header and a `/probe`
 /// query. Builds one check of each kind from them, but does not run the checks.
 #[cfg(feature = "fuzz")]
@@ -287,10 +279,5 @@ mod tests {
         for wrong in ["x", "-1", "NaN", "inf"] {
             assert!(timeout_us(&module(0), Some(wrong.as_bytes()), 0).is_err(), "{wrong}");
         }
-    }
-
-    #[test]
-    fn html_in_a_target_is_escaped() {
-        assert_eq!(escaped("<script>'\"&"), "&lt;script&gt;&#39;&quot;&amp;");
     }
 }

@@ -12,6 +12,7 @@ use std::io::ErrorKind;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use data_encoding::HEXLOWER;
 use probity_error::{Context, Error};
 use probity_proto::secret_uses::Destinations;
 use probity_rpc::kept_secrets::KeptSecrets;
@@ -99,10 +100,7 @@ impl Secrets {
     /// same value always gets the same name, and the name does not reveal the value.
     pub(crate) fn store_temporarily(&self, value: &str) -> String {
         let digest = ring::digest::digest(&ring::digest::SHA256, value.as_bytes());
-        let name = format!(
-            "lent-{}",
-            digest.as_ref().iter().map(|b| format!("{b:02x}")).collect::<String>()
-        );
+        let name = format!("lent-{}", HEXLOWER.encode(digest.as_ref()));
         self.lent.insert(name.clone(), value.into());
         name
     }

@@ -10,6 +10,7 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use data_encoding::HEXLOWER;
 use probity_proto::check::CheckName;
 use probity_proto::v1::{Recording, RecordingRequest};
 use prost::Message;
@@ -39,7 +40,7 @@ impl Recordings {
     fn path(&self, namespace: &str, probe: &str, run: u128) -> PathBuf {
         let name = CheckName { namespace, probe, target: "" }.to_string();
         let digest = ring::digest::digest(&ring::digest::SHA256, name.as_bytes());
-        let hash: String = digest.as_ref()[..16].iter().map(|byte| format!("{byte:02x}")).collect();
+        let hash = HEXLOWER.encode(&digest.as_ref()[..16]);
         self.dir.join(format!("{hash}.{run:032x}"))
     }
 

@@ -3,6 +3,7 @@
 //! blackbox_exporter. The certificates come from an untrusted server, so no input may cause a
 //! panic.
 
+use data_encoding::HEXLOWER;
 use rustls::pki_types::CertificateDer;
 use x509_parser::prelude::{GeneralName, ParsedExtension, X509Certificate};
 use x509_parser::x509::X509Name;
@@ -34,15 +35,14 @@ pub(crate) fn facts(chain: &[CertificateDer<'_>]) -> Vec<(&'static str, String)>
     else {
         return found;
     };
-    let hex = |bytes: &[u8]| bytes.iter().map(|b| format!("{b:02x}")).collect::<String>();
     let serial = leaf.raw_serial();
     found.push((
         "tls.server.hash.sha256",
-        hex(ring::digest::digest(&ring::digest::SHA256, der).as_ref()),
+        HEXLOWER.encode(ring::digest::digest(&ring::digest::SHA256, der).as_ref()),
     ));
     found.push((
         "tls.server.serial_hex",
-        hex(&serial[serial.iter().take_while(|b| **b == 0).count()..]),
+        HEXLOWER.encode(&serial[serial.iter().take_while(|b| **b == 0).count()..]),
     ));
     found.push(("tls.server.subject_rfc4514", name(leaf.subject())));
     found.push(("tls.server.issuer_rfc4514", name(leaf.issuer())));
@@ -115,7 +115,7 @@ fn der_string(value: &str) -> String {
         n => bytes.extend([0x82, (n >> 8) as u8, n as u8]),
     }
     bytes.extend(value.bytes());
-    bytes.iter().map(|b| format!("{b:02x}")).collect()
+    HEXLOWER.encode(&bytes)
 }
 
 /// Escapes an attribute value (RFC 4514, section 2.4).

@@ -8,6 +8,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
+use data_encoding::HEXLOWER;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use probity_proto::secret_uses::{Destinations, Route, Setting, split_authority};
 use probity_proto::text::shorten;
@@ -218,7 +219,7 @@ fn word_of(setting: &Setting) -> String {
 fn fingerprint(pem: &str) -> String {
     let text = String::from_iter(pem.split_whitespace());
     let digest = ring::digest::digest(&ring::digest::SHA256, text.as_bytes());
-    digest.as_ref()[..FINGERPRINT_BYTES].iter().map(|byte| format!("{byte:02x}")).collect()
+    HEXLOWER.encode(&digest.as_ref()[..FINGERPRINT_BYTES])
 }
 
 /// Quotes the first lines for a message, and counts the others.

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use data_encoding::HEXLOWER;
 use probity_proto::v1::CertifiedInvitation;
 use rustls::pki_types::CertificateDer;
 use x509_parser::extensions::GeneralName;
@@ -27,11 +28,6 @@ pub(crate) const REVOCATION_PREFIX: &str = "probity:after-revocation:";
 /// The maximum length of a common name, in characters (RFC 5280, appendix A.1). Not all certificate
 /// authorities respect this limit.
 const COMMON_NAME_CHARS_MAX: usize = 64;
-
-/// Formats bytes as hexadecimal digits.
-pub fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|b| format!("{b:02x}")).collect()
-}
 
 /// The identity in a verified chain of certificates.
 #[derive(Debug, Clone, PartialEq)]
@@ -115,7 +111,7 @@ impl Certified {
         let issuer_serials = issuers
             .iter()
             .filter_map(|c| x509_parser::parse_x509_certificate(c).ok())
-            .map(|(_, c)| hex(serial(&c)))
+            .map(|(_, c)| HEXLOWER.encode(serial(&c)))
             .collect();
         let (not_before_s, not_after_s) =
             (leaf.validity().not_before.timestamp(), leaf.validity().not_after.timestamp());
@@ -123,7 +119,7 @@ impl Certified {
             name: name.to_owned(),
             grants,
             hosts,
-            serial: hex(serial(&leaf)),
+            serial: HEXLOWER.encode(serial(&leaf)),
             issuer_serials,
             invitation: invitation.transpose()?,
             revocation_id: revocation_id.and_then(|id| id.parse().ok()).unwrap_or(0),

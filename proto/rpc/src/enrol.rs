@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use data_encoding::HEXLOWER;
 use tonic::Code;
 
 use crate::access::{Grant, Role};
@@ -90,7 +91,7 @@ impl JoinToken {
 
 /// A new token id. The id is not secret.
 pub fn new_id() -> String {
-    format!("t-{}", crate::tls::hex(&rand::random::<[u8; 4]>()))
+    format!("t-{}", HEXLOWER.encode(&rand::random::<[u8; 4]>()))
 }
 
 /// A new secret of 256 bits, and its hash.

@@ -14,6 +14,7 @@ mod tests;
 
 use std::time::{Duration, SystemTime};
 
+use data_encoding::HEXLOWER;
 use probity_proto::v1::CertifiedInvitation;
 use rcgen::{
     BasicConstraints, Certificate, CertificateParams, CertificateSigningRequestParams, CidrSubnet,
@@ -27,7 +28,7 @@ use x509_parser::extensions::GeneralName;
 
 use crate::access::{Grant, Role};
 pub use crate::certified::{FORMER_LIFETIME, LIFETIME};
-use crate::certified::{LIFETIME_PREFIX, REVOCATION_PREFIX, hex};
+use crate::certified::{LIFETIME_PREFIX, REVOCATION_PREFIX};
 use crate::certified_invitation;
 use crate::issued_by_probity::{ISSUER_NAME_PREFIX, ROOT_NAME_PREFIX};
 
@@ -170,13 +171,7 @@ pub fn new_serial() -> String {
     let mut bytes: [u8; 16] = rand::random();
     // The number is positive, and always has the full length.
     bytes[0] = bytes[0] & 0x7f | 0x40;
-    hex(&bytes)
-}
-
-fn serial_bytes(serial: &str) -> Vec<u8> {
-    (0..serial.len() / 2)
-        .filter_map(|i| u8::from_str_radix(&serial[2 * i..2 * i + 2], 16).ok())
-        .collect()
+    HEXLOWER.encode(&bytes)
 }
 
 /// A certificate and a key that can sign certificates.
@@ -220,7 +215,7 @@ impl Authority {
         let mut params = CertificateParams::default();
         params.distinguished_name.push(
             DnType::CommonName,
-            format!("{ROOT_NAME_PREFIX}{}", hex(&rand::random::<[u8; 4]>())),
+            format!("{ROOT_NAME_PREFIX}{}", HEXLOWER.encode(&rand::random::<[u8; 4]>())),
         );
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
@@ -368,7 +363,8 @@ impl Authority {
         if self.not_after_s <= now_s {
             return Err(PkiError::IssuerExpired(crate::tls::format_time(self.not_after_s)));
         }
-        params.serial_number = Some(SerialNumber::from_slice(&serial_bytes(serial)));
+        let serial = HEXLOWER.decode(serial.as_bytes()).unwrap_or_default();
+        params.serial_number = Some(SerialNumber::from_slice(&serial));
         Ok(params.signed_by(&request.0, &self.issuer)?)
     }
 }

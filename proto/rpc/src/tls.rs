@@ -17,7 +17,7 @@ use rustls::server::WebPkiClientVerifier;
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 
 use crate::access::{Grant, Role};
-pub use crate::certified::{Certified, hex};
+pub use crate::certified::Certified;
 use crate::issued_by_probity;
 pub use crate::verifiers::fingerprint;
 use crate::verifiers::{Authority, Verifier};

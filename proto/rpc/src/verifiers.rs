@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use data_encoding::HEXLOWER;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
@@ -11,11 +12,11 @@ use rustls::{
 };
 
 use crate::access::{Grant, Role};
-use crate::certified::{Certified, hex};
+use crate::certified::Certified;
 
 /// SHA-256 of a certificate, hexadecimal.
 pub fn fingerprint(certificate: &[u8]) -> String {
-    hex(ring::digest::digest(&ring::digest::SHA256, certificate).as_ref())
+    HEXLOWER.encode(ring::digest::digest(&ring::digest::SHA256, certificate).as_ref())
 }
 
 /// The authority that must have signed the server's certificate.

@@ -16,6 +16,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
+use data_encoding::HEXLOWER;
 use probity_coordinator::stored_resources::{fold_resources, resources_revision};
 use probity_coordinator::{Node, ProposeError};
 use probity_proto::ResourceKind;
@@ -80,7 +81,7 @@ fn id(kind: &str, namespace: &str, name: &str) -> String {
 }
 
 fn hash(document: &str) -> String {
-    probity_rpc::tls::hex(&probity_rpc::enrol::secret_hash(document)[..12])
+    HEXLOWER.encode(&probity_rpc::enrol::secret_hash(document)[..12])
 }
 
 fn targets(document: &str) -> Vec<String> {

@@ -1,5 +1,6 @@
 //! Types of fields that several kinds of probe have.
 
+use data_encoding::HEXLOWER_PERMISSIVE;
 use probity_proto::lower;
 use probity_proto::v1::{Header, SecretHeader};
 
@@ -79,17 +80,10 @@ fn sized(bytes: Vec<u8>) -> Result<Vec<u8>, String> {
 
 /// Parses hexadecimal digits: `de ad be ef` or `deadbeef`.
 fn unhex(text: &str) -> Result<Vec<u8>, String> {
-    let wrong =
-        || format!("{text:?} is not hexadecimal (expected pairs of 0-9, a-f, for example 00ff)");
-    let digits: Vec<u32> = text
-        .chars()
-        .filter(|c| !c.is_whitespace())
-        .map(|c| c.to_digit(16).ok_or_else(wrong))
-        .collect::<Result<_, _>>()?;
-    if digits.len() % 2 == 1 {
-        return Err(wrong());
-    }
-    Ok(digits.chunks(2).map(|pair| (pair[0] << 4 | pair[1]) as u8).collect())
+    let digits: String = text.split_whitespace().collect();
+    HEXLOWER_PERMISSIVE.decode(digits.as_bytes()).map_err(|_| {
+        format!("{text:?} is not hexadecimal (expected pairs of 0-9, a-f, for example 00ff)")
+    })
 }
 
 fields! {

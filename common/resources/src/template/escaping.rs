@@ -1,6 +1,6 @@
 //! Escapes the values of a template, so that a text from a target stays text.
 
-use std::fmt::Write;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 /// The syntax of the document into which a template writes its values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,15 +41,10 @@ impl Escaping {
                 let quoted = serde_json::Value::from(text).to_string();
                 quoted[1..quoted.len() - 1].to_owned()
             }
-            Escaping::Xml => html(text).replace('\'', "&#39;").replace(is_not_xml, "\u{fffd}"),
-            Escaping::Form => text.bytes().fold(String::new(), |mut form, byte| {
-                if byte.is_ascii_alphanumeric() {
-                    form.push(char::from(byte));
-                } else {
-                    let _ = write!(form, "%{byte:02X}");
-                }
-                form
-            }),
+            Escaping::Xml => {
+                html_escape::encode_quoted_attribute(text).replace(is_not_xml, "\u{fffd}")
+            }
+            Escaping::Form => utf8_percent_encode(text, NON_ALPHANUMERIC).to_string(),
         }
     }
 
@@ -67,11 +62,6 @@ impl Escaping {
 /// Whether XML 1.0 forbids a character, even as a reference.
 fn is_not_xml(c: char) -> bool {
     c < ' ' && !matches!(c, '\t' | '\n' | '\r') || matches!(c, '\u{fffe}' | '\u{ffff}')
-}
-
-/// Escapes a text for HTML.
-pub fn html(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }
 
 /// Puts an invisible space after each `@`, which stops a mention such as `@all`.

@@ -3,6 +3,7 @@
 
 use std::cmp::Reverse;
 
+use data_encoding::HEXLOWER;
 use jiff::Timestamp;
 use maud::html;
 use probity_proto::text::printable_lines;
@@ -32,7 +33,7 @@ pub fn status_feed(status: &PublicStatus, zone: &Zone) -> String {
     all.extend(status.news.iter().map(of_news));
     all.extend(status.planned.iter().map(|work| of_maintenance(work, zone)));
     all.sort_by_key(|one| Reverse(one.updated));
-    let name = hex(&status.title);
+    let name = HEXLOWER.encode(status.title.as_bytes());
     let feed = html! {
         feed xmlns="http://www.w3.org/2005/Atom" {
             id { "urn:probity:" (name) }
@@ -52,10 +53,6 @@ pub fn status_feed(status: &PublicStatus, zone: &Zone) -> String {
     printable_lines(&feed.into_string())
 }
 
-fn hex(name: &str) -> String {
-    name.bytes().map(|byte| format!("{byte:02x}")).collect()
-}
-
 fn of_news(news: &News) -> Entry {
     Entry {
         id: news.at.as_microsecond().to_string(),
@@ -68,7 +65,11 @@ fn of_news(news: &News) -> Entry {
 fn of_outage(incident: &Incident<'_>, zone: &Zone) -> Entry {
     let Incident { service, outage } = incident;
     Entry {
-        id: format!("outage:{}:{}", hex(&service.name), outage.start.as_millisecond()),
+        id: format!(
+            "outage:{}:{}",
+            HEXLOWER.encode(service.name.as_bytes()),
+            outage.start.as_millisecond()
+        ),
         title: incident.headline(),
         updated: if outage.is_ongoing { outage.start } else { outage.end },
         content: incident.details(zone),
@@ -80,7 +81,11 @@ fn of_maintenance(work: &PlannedWork, zone: &Zone) -> Entry {
     let [start, end] = [work.start, work.end].map(|at| then.format(at, "%-d %b %R %Z"));
     let services = names(work.services.iter().map(String::as_str));
     Entry {
-        id: format!("maintenance:{}:{}", hex(&services), work.start.as_second()),
+        id: format!(
+            "maintenance:{}:{}",
+            HEXLOWER.encode(services.as_bytes()),
+            work.start.as_second()
+        ),
         title: format!("Scheduled maintenance of {services}."),
         updated: work.updated_at,
         content: format!("From {start} to {end}."),

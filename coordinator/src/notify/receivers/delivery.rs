@@ -1,5 +1,6 @@
 //! One alert that a receiver must learn of, with its ids and its key.
 
+use data_encoding::HEXLOWER;
 use probity_core::alerting::outbox::name_at_pager;
 use probity_core::alerting::words::{Words, firing_word};
 use probity_proto::severity;
@@ -133,7 +134,7 @@ impl Delivery {
 
 /// Returns a hash in hex.
 pub(super) fn hash(text: &str) -> String {
-    probity_rpc::tls::hex(&digest(&SHA256, text.as_bytes()).as_ref()[..16])
+    HEXLOWER.encode(&digest(&SHA256, text.as_bytes()).as_ref()[..16])
 }
 
 /// Returns the key of a notification at a pager: `CLUSTER/NAME`. The name can be long, because it

@@ -5,12 +5,12 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
+use html_escape::encode_double_quoted_attribute as escaped;
 use lettre::message::header::{ContentTransferEncoding, ContentType, HeaderName, HeaderValue};
 use lettre::message::{Mailbox, MultiPart, SinglePart};
 use probity_coordinator_node::dates;
 use probity_proto::text::shorten;
 use probity_proto::v1::EmailReceiver;
-use probity_resources::template::html as escaped;
 
 use super::delivery::{Delivery, Event};
 use super::kind::*;

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use data_encoding::HEXLOWER;
 use http::HeaderMap;
 use probity_coordinator_api::rfc3339;
 use probity_proto::severity;
 use probity_proto::text::shorten;
 use probity_proto::v1::{PagerDutyReceiver, ReceiverEventKind};
-use probity_rpc::tls::hex;
 use ring::hmac;
 use serde_json::{Value, json};
 
@@ -62,7 +62,7 @@ impl Inbound for PagerDutyReceiver {
     /// PagerDuty signs the body. While it rotates its secret, it sends one signature for each.
     fn is_authentic(&self, headers: &HeaderMap, body: &[u8], secret: &str) -> bool {
         let key = hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes());
-        let expected = format!("v1={}", hex(hmac::sign(&key, body).as_ref()));
+        let expected = format!("v1={}", HEXLOWER.encode(hmac::sign(&key, body).as_ref()));
         let signatures = headers.get("x-pagerduty-signature").and_then(|h| h.to_str().ok());
         signatures.unwrap_or_default().split(',').any(|shown| are_equal(shown.trim(), &expected))
     }
@@ -174,7 +174,7 @@ mod tests {
         let body = b"{\"event\": {}}";
         let sign = |secret: &str, body: &[u8]| {
             let key = hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes());
-            format!("v1={}", hex(hmac::sign(&key, body).as_ref()))
+            format!("v1={}", HEXLOWER.encode(hmac::sign(&key, body).as_ref()))
         };
         let right = sign(SECRET, body);
         for (header, accepted) in [

@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::json;
 
 use super::project::Project;
@@ -104,19 +105,28 @@ pub(super) fn prepare(
     Ok(command)
 }
 
+/// All but the characters of a URL that cannot add a command in a shell.
+const ENCODED: &AsciiSet = &NON_ALPHANUMERIC
+    .remove(b':')
+    .remove(b'/')
+    .remove(b'.')
+    .remove(b'-')
+    .remove(b'_')
+    .remove(b'~')
+    .remove(b'%')
+    .remove(b'@')
+    .remove(b'[')
+    .remove(b']')
+    .remove(b'=')
+    .remove(b'+')
+    .remove(b',');
+
 /// The target in a form to which a test can append `/login`. A test may also give it to a shell,
 /// where the author of a probe must not be able to add a command.
 fn target_value(base_url: &str) -> Option<String> {
     let url = url::Url::parse(base_url).ok()?;
     let end = if url.path() == "/" { url::Position::BeforePath } else { url::Position::AfterPath };
-    let escape = |byte: u8| {
-        if byte.is_ascii_alphanumeric() || b":/.-_~%@[]=+,".contains(&byte) {
-            char::from(byte).to_string()
-        } else {
-            format!("%{byte:02X}")
-        }
-    };
-    Some(url[..end].bytes().map(escape).collect())
+    Some(utf8_percent_encode(&url[..end], ENCODED).to_string())
 }
 
 /// Writes a configuration that wraps the project's. It has the same folder and ending, so relative

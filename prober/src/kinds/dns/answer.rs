@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use data_encoding::HEXUPPER;
 use hickory_proto::op::{Message, MessageType, ResponseCode};
 use hickory_proto::rr::{Name, RData, Record};
 
@@ -75,7 +76,7 @@ pub(super) fn text(record: &Record) -> String {
     match &record.data {
         RData::Unknown { rdata, .. } => {
             let bytes = &rdata.anything;
-            let hex: String = bytes.iter().map(|b| format!("{b:02X}")).collect();
+            let hex = HEXUPPER.encode(bytes);
             format!("\\# {} {hex}", bytes.len()).trim_end().to_owned()
         }
         data => data.to_string(),

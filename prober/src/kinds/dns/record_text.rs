@@ -8,6 +8,7 @@ use std::fmt::Write;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
+use data_encoding::{HEXLOWER, HEXUPPER};
 use hickory_proto::rr::{Name, Record};
 use hickory_proto::serialize::binary::{BinDecodable, BinDecoder, BinEncodable};
 use probity_resources::record_type_name;
@@ -127,7 +128,7 @@ pub(super) fn record_text(record: &Record) -> String {
 /// The data of a record in the form for unknown types (RFC 3597, section 5).
 pub(super) fn generic_data(record: &Record) -> String {
     let data = record.data.to_bytes().unwrap_or_default();
-    format!("\\# {} {}", data.len(), hex(&data))
+    format!("\\# {} {}", data.len(), HEXLOWER.encode(&data))
 }
 
 /// The mnemonics in a CERT record, with their numbers.
@@ -140,10 +141,6 @@ const ALGORITHMS: &str = "1=RSAMD5 2=DH 3=DSA 5=RSASHA1 6=DSA-NSEC3-SHA1 7=RSASH
 fn mnemonic(number: String, all: &str) -> String {
     let found = all.split(' ').find_map(|pair| pair.strip_prefix(&number)?.strip_prefix('='));
     found.map_or(number, str::to_owned)
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// Puts a backslash before each `special` byte, and writes unprintable ones as `\DDD`.
@@ -240,14 +237,14 @@ impl<'r> Reader<'r> {
             Field::Text => quoted(self.string()?),
             Field::Salt => match self.string()? {
                 [] => "-".to_owned(),
-                salt => hex(salt).to_uppercase(),
+                salt => HEXUPPER.encode(salt),
             },
             Field::Base32 => base32(self.string()?),
-            Field::Eui => self.list("-", |r| r.take(1).map(hex))?,
+            Field::Eui => self.list("-", |r| r.take(1).map(|part| HEXLOWER.encode(part)))?,
             Field::Location => self.location()?,
             Field::CertificateType => mnemonic(self.field(Field::U16)?, CERTIFICATE_TYPES),
             Field::Algorithm => mnemonic(self.field(Field::U8)?, ALGORITHMS),
-            Field::NodeId => self.list(":", |r| r.take(2).map(hex))?,
+            Field::NodeId => self.list(":", |r| r.take(2).map(|part| HEXLOWER.encode(part)))?,
             Field::Locator => self.field(Field::NodeId)?.to_uppercase(),
             Field::Gateway => {
                 let [kind, algorithm] = self.array()?;
@@ -260,14 +257,14 @@ impl<'r> Reader<'r> {
             Field::HostIdentity => {
                 let ([tag_bytes, algorithm], key_bytes) = (self.array()?, self.u16()?);
                 let (tag, key) = (self.take(tag_bytes.into())?, self.take(key_bytes.into())?);
-                format!("{algorithm} {} {}", hex(tag), BASE64_STANDARD.encode(key))
+                format!("{algorithm} {} {}", HEXLOWER.encode(tag), BASE64_STANDARD.encode(key))
             }
             Field::Domains => self.list(" ", |r| r.field(Field::Domain))?,
             Field::Prefixes => self.list(" ", Self::prefix)?,
             Field::Texts => self.list(" ", |r| r.field(Field::Text))?,
             Field::LongText => quoted(self.rest()?),
-            Field::Hex => hex(self.rest()?),
-            Field::UpperHex => hex(self.rest()?).to_uppercase(),
+            Field::Hex => HEXLOWER.encode(self.rest()?),
+            Field::UpperHex => HEXUPPER.encode(self.rest()?),
             Field::Base64 => BASE64_STANDARD.encode(self.rest()?),
             Field::Types => self.list(" ", Self::window_of_types)?,
             Field::Parameters => self.list(" ", Self::parameter)?,

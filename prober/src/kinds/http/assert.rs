@@ -1,5 +1,6 @@
 //! Checks an HTTP response against the assertions of a probe: status, version, headers and body.
 
+use data_encoding::HEXLOWER;
 use http::{HeaderMap, Version};
 use probity_proto::v1::{
     BodyAssertion, HeaderAssertion, HttpExpect, JsonComparison, JsonPathAssertion, Reason,
@@ -194,7 +195,8 @@ fn check_body(
             Ok(())
         }
         Some(Assertion::Sha256(wanted)) => {
-            let found = hex(ring::digest::digest(&ring::digest::SHA256, body.bytes).as_ref());
+            let found =
+                HEXLOWER.encode(ring::digest::digest(&ring::digest::SHA256, body.bytes).as_ref());
             if found == *wanted {
                 Ok(())
             } else {
@@ -212,10 +214,6 @@ fn check_body(
 fn check_readable(body: &Page<'_>, wanted: &str) -> Result<(), Failure> {
     let Some(why) = body.doubt(wanted) else { return Ok(()) };
     body_mismatch(format!("cannot search the body for {wanted:?}: {why}"))
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|b| format!("{b:02x}")).collect()
 }
 
 fn excerpt(text: &str) -> String {

@@ -5,6 +5,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
+use data_encoding::HEXLOWER;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 
@@ -74,14 +75,10 @@ fn encodings(secret: &str) -> Vec<String> {
         debug[1..debug.len() - 1].to_owned(),
         utf8_percent_encode(secret, URL).to_string(),
         utf8_percent_encode(secret, URL).to_string().replace("%20", "+"),
-        secret
-            .replace('&', "&amp;")
-            .replace('<', "&lt;")
-            .replace('>', "&gt;")
-            .replace('"', "&quot;"),
+        html_escape::encode_double_quoted_attribute(secret).into_owned(),
     ];
     if secret.len() >= INNER_BYTES_MIN {
-        encoded.push(secret.bytes().map(|b| format!("{b:02x}")).collect());
+        encoded.push(HEXLOWER.encode(secret.as_bytes()));
         encoded.extend((0..3).map(|shift| base64_after(secret, shift)));
     }
     encoded

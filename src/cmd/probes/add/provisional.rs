@@ -3,6 +3,7 @@
 //! If a target fails or denies access, `add` advises flags such as `--cacert`. So that the advice
 //! works, the file gets a checksum, and stays replaceable until the user edits it.
 
+use data_encoding::HEXLOWER;
 use probity_resources::proposal::{
     CERTIFICATE_ALERT, Options, Subject, propose, with_present_placement,
 };
@@ -11,7 +12,7 @@ use super::folder::Known;
 
 /// Inserts the checksum as the second line.
 pub(super) fn mark(yaml: &str) -> String {
-    let sum = probity_rpc::tls::hex(&probity_rpc::enrol::secret_hash(yaml)[..4]);
+    let sum = HEXLOWER.encode(&probity_rpc::enrol::secret_hash(yaml)[..4]);
     let line =
         format!("\n# Until you edit it, `probity add` with other flags replaces it ({sum}).\n");
     yaml.replacen('\n', &line, 1)

@@ -10,6 +10,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use data_encoding::HEXLOWER;
 use probity_resources::owned_slo;
 use probity_rpc::v1::ApplyReply;
 use serde::{Deserialize, Serialize};
@@ -53,7 +54,7 @@ fn write(path: &Path, request: &Request) -> Result<(), Fail> {
 }
 
 fn create(data_dir: &Path, names: &[String]) -> Result<PathBuf, Fail> {
-    let id = probity_rpc::tls::hex(&probity_rpc::enrol::secret_hash(&names.join(" "))[..8]);
+    let id = HEXLOWER.encode(&probity_rpc::enrol::secret_hash(&names.join(" "))[..8]);
     let path = data_dir.join(format!("{PREFIX}{id}.json"));
     write(&path, &Request { names: names.to_vec(), state: State::New })?;
     Ok(path)
