@@ -41,7 +41,7 @@ pub enum Host<'a> {
 impl<'a> Host<'a> {
     /// Reads a host such as `shop.example`, `münchen.example`, `127.1` or `[fe80::5%eth0]`.
     pub fn parse(text: &'a str) -> Host<'a> {
-        let text = text.strip_prefix('[').and_then(|t| t.strip_suffix(']')).unwrap_or(text);
+        let text = text.strip_circumfix('[', ']').unwrap_or(text);
         if let Some((ip, zone)) = parse_address(text) {
             return Host::Address(ip, zone);
         }

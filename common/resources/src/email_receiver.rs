@@ -116,7 +116,7 @@ fn mail_server(text: &str) -> Result<(String, Option<u16>), String> {
         Some(_) | None => (text, None),
     };
     let is_name = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
-    let address = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
+    let address = host.strip_circumfix('[', ']');
     let is_host = match address {
         Some(address) => address.parse::<std::net::Ipv6Addr>().is_ok(),
         None => !host.is_empty() && host.chars().all(is_name),

@@ -110,8 +110,7 @@ impl Series {
 
     /// The files with this suffix, oldest first.
     fn list(&self, suffix: &str) -> io::Result<Vec<(Timestamp, PathBuf)>> {
-        let time_of =
-            |name: &str| name.strip_prefix(&self.prefix)?.strip_suffix(suffix)?.parse().ok();
+        let time_of = |name: &str| name.strip_circumfix(&self.prefix, suffix)?.parse().ok();
         let mut found = Vec::new();
         for entry in std::fs::read_dir(&self.dir)? {
             let entry = entry?;

@@ -240,8 +240,7 @@ fn message(exit_status: Option<i64>, body: &[u8], token: &str) -> String {
     }
     message.push('…');
     let cut = line.len() - (PUSH_MESSAGE_BYTES_MAX - message.len());
-    let start = (cut..).find(|at| line.is_char_boundary(*at)).unwrap_or(line.len());
-    message + &line[start..]
+    message + &line[line.ceil_char_boundary(cut)..]
 }
 
 /// Removes the control sequences of a terminal, such as `ESC [1;31m`.

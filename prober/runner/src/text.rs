@@ -10,8 +10,7 @@ pub(crate) fn cut(text: &str, bytes_max: usize, secrets: &BTreeMap<String, Strin
     if text.len() <= bytes_max {
         return text.to_owned();
     }
-    let end = (0..=bytes_max).rfind(|at| text.is_char_boundary(*at)).unwrap_or(0);
-    let mut kept = &text[..end];
+    let mut kept = &text[..text.floor_char_boundary(bytes_max)];
     let words = kept.trim_end_matches(|c: char| c.is_ascii_graphic() && c != '/');
     if kept.len() - words.len() <= WORD_BYTES_MAX {
         kept = words;

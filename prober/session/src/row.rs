@@ -227,10 +227,7 @@ pub fn detail(n: u64, run: RunDone) -> RunDetail {
 }
 
 fn truncate(mut text: String) -> String {
-    if text.len() > 256 {
-        let end = (0..=256).rev().find(|i| text.is_char_boundary(*i)).unwrap_or(0);
-        text.truncate(end);
-    }
+    text.truncate(text.floor_char_boundary(256));
     text
 }
 

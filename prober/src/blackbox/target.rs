@@ -20,7 +20,7 @@ pub(super) fn decoded(given: &str) -> String {
 }
 
 pub(super) fn without_brackets(host: &str) -> Option<&str> {
-    host.strip_prefix('[')?.strip_suffix(']')
+    host.strip_circumfix('[', ']')
 }
 
 /// Splits `host:port` as Go does: the port is any text, and a host with a colon needs brackets.

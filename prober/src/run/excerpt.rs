@@ -66,9 +66,8 @@ pub(crate) fn of_lines(text: &str, bytes_max: usize) -> String {
         return text.to_owned();
     }
     let half = bytes_max.saturating_sub(GAP.len()) / 2;
-    let is_boundary = |at: &usize| text.is_char_boundary(*at);
-    let start = &text[..(0..=half).rfind(is_boundary).unwrap_or(0)];
-    let end = &text[(text.len() - half..text.len()).find(is_boundary).unwrap_or(text.len())..];
+    let start = &text[..text.floor_char_boundary(half)];
+    let end = &text[text.ceil_char_boundary(text.len() - half)..];
     let start = start.rsplit_once('\n').map_or(start, |(whole, _)| whole);
     let end = end.split_once('\n').map_or(end, |(_, whole)| whole);
     [start, GAP, end].concat()

@@ -182,8 +182,8 @@ fn hide<'t>(text: &'t str, secrets: &[Arc<Secret>]) -> Cow<'t, str> {
     let mut shown_to = 0;
     for place in found {
         // A place can begin or end within a character.
-        let start = (0..=place.start).rev().find(|i| text.is_char_boundary(*i)).unwrap_or(0);
-        let end = (place.end..text.len()).find(|i| text.is_char_boundary(*i)).unwrap_or(text.len());
+        let start = text.floor_char_boundary(place.start);
+        let end = text.ceil_char_boundary(place.end);
         if start > shown_to || hidden.is_empty() {
             hidden.push_str(&text[shown_to..start]);
             hidden.push_str(HIDDEN);

@@ -88,7 +88,7 @@ pub fn split_authority(text: &str) -> Option<(&str, Option<u16>)> {
         Some((host, port)) if !text.ends_with(']') => (host, Some(port.parse().ok()?)),
         Some(_) | None => (text, None),
     };
-    let address = host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
+    let address = host.strip_circumfix('[', ']');
     let (inner, marks) = address.map_or((host, "._-"), |address| (address, "._-:%"));
     let is_valid = inner.chars().all(|c| c.is_alphanumeric() || marks.contains(c));
     (is_valid && !inner.is_empty()).then_some((host, port))

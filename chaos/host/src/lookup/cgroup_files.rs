@@ -29,7 +29,7 @@ pub(super) struct Mounts(String);
 impl Mounts {
     pub(super) fn read() -> Mounts {
         let bytes = fs::read("/proc/self/mountinfo").unwrap_or_default();
-        Mounts(String::from_utf8_lossy(&bytes).into_owned())
+        Mounts(String::from_utf8_lossy_owned(bytes))
     }
 
     /// The top cgroup and the mount point of each mount of a controller, the newest first.

@@ -143,7 +143,7 @@ pub(crate) fn sockets_of(pid: i32) -> Vec<String> {
     let links = files.filter_map(|file| fs::read_link(file.path()).ok());
     let id = |link: std::path::PathBuf| {
         let name = link.to_string_lossy().into_owned();
-        Some(name.strip_prefix("socket:[")?.strip_suffix(']')?.to_owned())
+        Some(name.strip_circumfix("socket:[", ']')?.to_owned())
     };
     links.filter_map(id).collect()
 }

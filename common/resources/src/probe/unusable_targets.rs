@@ -130,7 +130,7 @@ fn check(form: Form, text: &str, is_fixed: &dyn Fn(&str) -> bool) -> Result<(), 
         None if form == Form::HostAndPort => return Err("it has no port"),
         _ => {}
     }
-    match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
+    match host.strip_circumfix('[', ']') {
         Some(inner) if is_ipv6(inner) => Ok(()),
         Some(inner) if !is_url => check_name(inner),
         Some(_) => Err("its IPv6 address is invalid"),

@@ -92,7 +92,7 @@ fn sections(text: &str) -> Vec<Value> {
     while !rest.is_empty() {
         let mut end = rest.len();
         if end > BLOCK_MAX {
-            end = (0..=BLOCK_MAX).rfind(|at| rest.is_char_boundary(*at)).unwrap_or(end);
+            end = rest.floor_char_boundary(BLOCK_MAX);
             let before = |c: char| rest[..end].rfind(c).filter(|at| *at > BLOCK_MAX / 4);
             // A cut before an ampersand never splits an escape.
             end = before('\n').or_else(|| before('&')).unwrap_or(end);

@@ -147,9 +147,8 @@ impl Dialogue<'_> {
             let Some(groups) = Groups::find(&regex, &line) else { continue };
             for (name, template) in &step.labels {
                 let value = groups.expand(template.as_bytes());
-                let mut value = attempt.hidden.text(String::from_utf8_lossy(&value).into_owned());
-                let fits = |end: &usize| value.is_char_boundary(*end);
-                value.truncate((0..=LABEL_BYTES_MAX).rfind(fits).unwrap_or(0));
+                let mut value = attempt.hidden.text(String::from_utf8_lossy_owned(value));
+                value.truncate(value.floor_char_boundary(LABEL_BYTES_MAX));
                 self.notes.get().labels.insert(name.clone(), value);
             }
             return Ok(groups.expand(&step.send));

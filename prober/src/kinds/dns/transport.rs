@@ -185,11 +185,7 @@ impl Attempt<'_> {
         self.fact("dns.flags", super::expect::flags(metadata).join(" "));
         self.fact("dns.bytes", answer.bytes.to_string());
         let mut answers = answer.message.answers.iter().map(text).collect::<Vec<_>>().join(" ");
-        if answers.len() > FACT_BYTES_MAX {
-            let cut =
-                (0..=FACT_BYTES_MAX).rev().find(|i| answers.is_char_boundary(*i)).unwrap_or(0);
-            answers.truncate(cut);
-        }
+        answers.truncate(answers.floor_char_boundary(FACT_BYTES_MAX));
         self.fact("dns.answers", answers);
         if let Some(ttl) = answer.message.answers.iter().map(|r| r.ttl).min() {
             self.fact("dns.ttl_min_s", ttl.to_string());

@@ -51,9 +51,7 @@ pub(super) fn grams(folded: &[u8]) -> impl Iterator<Item = (usize, u32)> {
 
 /// All encodings of a value, normalised by `fold` and without duplicates.
 pub(super) fn of(value: &str) -> Vec<Vec<u8>> {
-    let end = value.len().min(VALUE_BYTES_MAX);
-    let end = (0..=end).rev().find(|i| value.is_char_boundary(*i)).unwrap_or(0);
-    let value = &value[..end];
+    let value = &value[..value.floor_char_boundary(VALUE_BYTES_MAX)];
     let mut forms: Vec<Vec<u8>> = Vec::new();
     for secret in secrets_in(value) {
         let escaped = |text: &str| text[1..text.len() - 1].to_owned();

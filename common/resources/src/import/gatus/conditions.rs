@@ -234,7 +234,7 @@ impl<'t> Condition<'t> {
     fn on_text(&self) -> Result<Value, Loss> {
         let pick = |equal, other| if self.operator == Equal { equal } else { other };
         let part = argument(self.value, "pat")
-            .and_then(|glob| glob.strip_prefix('*')?.strip_suffix('*'))
+            .and_then(|glob| glob.strip_circumfix('*', '*'))
             .filter(|part| !part.is_empty() && !part.contains(['*', '?', '[', '\\']));
         Ok(match (self.function, self.operator, part) {
             ("has", ..) if self.boolean()? => json!({"matches": r"\S"}),
