@@ -1,7 +1,8 @@
 //! Parses durations, percentages, ratios and sizes into integers, and formats those integers as
 //! readable text.
 //!
-//! The crate humantime is not used: it has only durations, and prints `1h30m` with a space.
+//! No library reads these texts exactly. jiff rejects `1.5d`, `.5s` and `30s1m`, which stored
+//! resources can contain. bytesize reads the rate `10Mb` as megabytes, and hides an overflow.
 
 /// One second.
 pub const SECOND_US: u64 = 1_000_000;
@@ -171,7 +172,14 @@ mod tests {
             assert_eq!(parse_duration(text), Ok(us), "{text}");
             assert_eq!(format_duration(us), text);
         }
-        assert_eq!(parse_duration("1.5h"), Ok(5_400_000_000));
+        for (text, us) in [
+            ("1.5h", 90 * MINUTE_US),
+            ("1.5d", 36 * HOUR_US),
+            (".5s", 500_000),
+            ("30s1m", 90 * SECOND_US),
+        ] {
+            assert_eq!(parse_duration(text), Ok(us), "{text}");
+        }
         for wrong in
             ["", "5", "s", "1x", "-1s", "1.s.", "0.0000001s", "99999999999999999999d", "5 s s"]
         {

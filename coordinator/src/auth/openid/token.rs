@@ -1,7 +1,8 @@
 //! Reads JSON Web Tokens and their keys, and checks signatures and claims.
 //!
-//! ring does the cryptography. The crate jsonwebtoken has no current backend for ring, so it would
-//! need either this code or a second cryptographic library in the build.
+//! ring does the cryptography. The crate jsonwebtoken would need a second cryptographic library, or
+//! a provider for ring that is as long as the parser here. The checks of claims would stay too,
+//! because sessions share them.
 
 use std::collections::BTreeSet;
 
