@@ -61,18 +61,21 @@ const PAGE_METHODS: [&str; 11] = [
 
 /// The methods of the web pages that write resources, or contact a target of the caller's choice.
 /// They are like [`PAGE_METHODS`] only with `openid.login.changeResources`.
-const EDIT_METHODS: [&str; 12] = [
-    "Operator/SaveProbe",
-    "Operator/DeleteProbe",
-    "Operator/SaveStatusPage",
-    "Operator/DeleteStatusPage",
+const EDIT_METHODS: [&str; 14] = [
+    "Operator/SaveResource",
+    "Operator/RemoveResource",
     "Operator/ReviewEdit",
     "Operator/ProposeProbe",
     "Operator/TryProbe",
     "Operator/StartMaintenance",
     "Operator/PlanMaintenance",
-    "Operator/CancelMaintenance",
     "Operator/AddReceiver",
+    // Only for the last release.
+    "Operator/SaveProbe",
+    "Operator/SaveStatusPage",
+    "Operator/DeleteProbe",
+    "Operator/DeleteStatusPage",
+    "Operator/CancelMaintenance",
     "Operator/RemoveReceiver",
 ];
 

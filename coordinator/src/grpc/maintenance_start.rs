@@ -1,18 +1,15 @@
-//! Starts, plans and cancels a maintenance for a form of the web pages. The pause of a probe is
-//! such a maintenance, so it always has an end, and it leaves the probe's definition alone.
+//! Starts or plans a maintenance for a form of the web pages. The pause of a probe is such a
+//! maintenance, so it always has an end, and it leaves the probe's definition alone.
 
 use jiff::Timestamp;
 use probity_core::{State, maintenance, resource_key};
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::{BrowserEdit, MaintenanceSpec, Resource, ResourceKey};
 use probity_proto::{ResourceKind, key};
-use probity_rpc::v1::{
-    ApplyReply, PlanMaintenanceRequest, RemovalRequest, StartMaintenanceRequest,
-};
+use probity_rpc::v1::{ApplyReply, PlanMaintenanceRequest, StartMaintenanceRequest};
 use serde_json::{Value, json};
 use tonic::{Request, Status};
 
-use super::browser_edits::editing;
 use super::change_report::key_of;
 use super::service::OperatorService;
 
@@ -34,16 +31,6 @@ impl OperatorService {
         }
         let request = request.map(|asked| asked.maintenance.unwrap_or_default());
         self.apply_maintenance(request, Some(start)).await
-    }
-
-    pub(super) async fn delete_maintenance(
-        &self,
-        request: Request<RemovalRequest>,
-    ) -> Result<ApplyReply, Status> {
-        let admitted = self.admit_to(&request, &request.get_ref().namespace).await?;
-        let RemovalRequest { request_id, namespace, name } = request.into_inner();
-        let stored = self.must_find(KIND, &namespace, &name).await?;
-        self.delete_with(editing(admitted, &stored), &request_id, &stored, None).await
     }
 
     pub(super) async fn apply_maintenance(

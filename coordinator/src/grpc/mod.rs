@@ -15,6 +15,7 @@ mod drills;
 mod fault_rights;
 mod file_problems;
 mod form_cluster;
+mod form_writes;
 mod from_pages;
 mod game_day_notes;
 mod game_days;
@@ -37,7 +38,6 @@ mod repair;
 pub(crate) mod review;
 mod roll_call;
 mod service;
-mod status_page_forms;
 mod stop;
 mod takeover;
 mod trials;
@@ -47,8 +47,10 @@ mod watches;
 
 use std::pin::Pin;
 
+use probity_proto::ResourceKind;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
+use probity_rpc::last_release;
 use probity_rpc::v1::operator_server::Operator;
 use probity_rpc::v1::*;
 use tonic::{Request, Response, Status};
@@ -324,13 +326,6 @@ impl Operator for OperatorService {
         self.apply_planned_maintenance(request).await.map(Response::new)
     }
 
-    async fn cancel_maintenance(
-        &self,
-        request: Request<RemovalRequest>,
-    ) -> Result<Response<ApplyReply>, Status> {
-        self.delete_maintenance(request).await.map(Response::new)
-    }
-
     async fn add_receiver(
         &self,
         request: Request<AddReceiverRequest>,
@@ -339,44 +334,18 @@ impl Operator for OperatorService {
         to_the_end(async move { this.add_from_form(request).await }).await
     }
 
-    async fn remove_receiver(
+    async fn save_resource(
+        &self,
+        request: Request<SaveResourceRequest>,
+    ) -> Result<Response<ApplyReply>, Status> {
+        to_the_end(self.clone().save_from_form(request)).await
+    }
+
+    async fn remove_resource(
         &self,
         request: Request<RemovalRequest>,
     ) -> Result<Response<ApplyReply>, Status> {
-        let this = self.clone();
-        to_the_end(async move { this.remove_from_form(request).await }).await
-    }
-
-    async fn save_probe(
-        &self,
-        request: Request<SaveProbeRequest>,
-    ) -> Result<Response<ApplyReply>, Status> {
-        let this = self.clone();
-        to_the_end(async move { this.save_from_browser(request).await }).await
-    }
-
-    async fn delete_probe(
-        &self,
-        request: Request<DeleteProbeRequest>,
-    ) -> Result<Response<ApplyReply>, Status> {
-        let this = self.clone();
-        to_the_end(async move { this.delete_from_browser(request).await }).await
-    }
-
-    async fn save_status_page(
-        &self,
-        request: Request<SaveStatusPageRequest>,
-    ) -> Result<Response<ApplyReply>, Status> {
-        let this = self.clone();
-        to_the_end(async move { this.save_page_from_form(request).await }).await
-    }
-
-    async fn delete_status_page(
-        &self,
-        request: Request<DeleteStatusPageRequest>,
-    ) -> Result<Response<ApplyReply>, Status> {
-        let this = self.clone();
-        to_the_end(async move { this.delete_page_from_form(request).await }).await
+        to_the_end(self.clone().remove_from_form(request)).await
     }
 
     async fn review_edit(
@@ -473,5 +442,49 @@ impl Operator for OperatorService {
         request: Request<TransferLeaderRequest>,
     ) -> Result<Response<TransferLeaderReply>, Status> {
         self.transfer(request).await.map(Response::new)
+    }
+
+    // The remaining methods serve only the last release.
+
+    async fn save_probe(
+        &self,
+        request: Request<SaveResourceRequest>,
+    ) -> Result<Response<ApplyReply>, Status> {
+        self.save_resource(request.map(last_release::from_save_probe)).await
+    }
+
+    async fn save_status_page(
+        &self,
+        request: Request<SaveStatusPageRequest>,
+    ) -> Result<Response<ApplyReply>, Status> {
+        self.save_resource(request.map(last_release::from_save_status_page)).await
+    }
+
+    async fn delete_probe(
+        &self,
+        request: Request<RemovalRequest>,
+    ) -> Result<Response<ApplyReply>, Status> {
+        self.remove_resource(last_release::from_removal(ResourceKind::Probe, request)).await
+    }
+
+    async fn delete_status_page(
+        &self,
+        request: Request<RemovalRequest>,
+    ) -> Result<Response<ApplyReply>, Status> {
+        self.remove_resource(last_release::from_removal(ResourceKind::StatusPage, request)).await
+    }
+
+    async fn cancel_maintenance(
+        &self,
+        request: Request<RemovalRequest>,
+    ) -> Result<Response<ApplyReply>, Status> {
+        self.remove_resource(last_release::from_removal(ResourceKind::Maintenance, request)).await
+    }
+
+    async fn remove_receiver(
+        &self,
+        request: Request<RemovalRequest>,
+    ) -> Result<Response<ApplyReply>, Status> {
+        self.remove_resource(last_release::from_removal(ResourceKind::Receiver, request)).await
     }
 }

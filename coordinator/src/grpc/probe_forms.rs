@@ -25,12 +25,11 @@ use crate::form_secrets;
 const KIND: ResourceKind = ResourceKind::Probe;
 
 impl OperatorService {
-    pub(super) async fn save_from_browser(
+    pub(super) async fn save_probe_with_file(
         &self,
-        request: Request<SaveProbeRequest>,
+        admitted: Admitted,
+        asked: SaveResourceRequest,
     ) -> Result<ApplyReply, Status> {
-        let admitted = self.admit_to(&request, &request.get_ref().namespace).await?;
-        let asked = request.into_inner();
         let old = self.find(KIND, &asked.namespace, &asked.name).await?;
         let mut reply = self.save_definition(admitted, asked).await?;
         self.remove_unused_secrets(old.as_ref(), &mut reply).await;
@@ -52,9 +51,10 @@ impl OperatorService {
     async fn save_definition(
         &self,
         admitted: Admitted,
-        asked: SaveProbeRequest,
+        asked: SaveResourceRequest,
     ) -> Result<ApplyReply, Status> {
-        let SaveProbeRequest { request_id, namespace, definition, name, updated_at_us } = asked;
+        let SaveResourceRequest { request_id, namespace, definition, name, updated_at_us, .. } =
+            asked;
         let probe = self.parse_one(&admitted, KIND, &namespace, &definition).await?;
         if !name.is_empty() && name != probe.name {
             return Err(Status::invalid_argument(format!(
@@ -106,13 +106,12 @@ impl OperatorService {
         self.apply_files(request_of(editing(admitted, &probe), asked)).await
     }
 
-    pub(super) async fn delete_from_browser(
+    pub(super) async fn delete_probe_with_file(
         &self,
-        request: Request<DeleteProbeRequest>,
+        mut admitted: Admitted,
+        asked: RemovalRequest,
     ) -> Result<ApplyReply, Status> {
-        let mut admitted = self.admit_to(&request, &request.get_ref().namespace).await?;
-        let DeleteProbeRequest { request_id, namespace, name, updated_at_us } =
-            request.into_inner();
+        let RemovalRequest { request_id, namespace, name, updated_at_us, .. } = asked;
         let own = self.node.own_resources();
         let _turn = own.take_turn().await;
         let probe = self.must_find(KIND, &namespace, &name).await?;

@@ -135,6 +135,7 @@ impl OperatorService {
             request_id: request_id(),
             namespace: namespace.clone(),
             name: name.clone(),
+            ..RemovalRequest::default()
         };
         let test = TestReceiverRequest { request_id: request_id(), namespace, name };
         let (error, status) = match self.test(request_of(admitted.clone(), test)).await {
@@ -142,7 +143,7 @@ impl OperatorService {
             Ok(reply) => (reply.error, reply.status),
             Err(status) => (status.message().to_owned(), 0),
         };
-        self.remove_from_form(request_of(admitted, removal)).await?;
+        self.delete_receiver_with_route(admitted, removal).await?;
         let advice = chat.map(|chat| format!("\n{}", chat.format().advice(status)));
         Err(Status::failed_precondition(format!(
             "The test message failed, so nothing was added: {}{}",
@@ -151,12 +152,12 @@ impl OperatorService {
         )))
     }
 
-    pub(super) async fn remove_from_form(
+    pub(super) async fn delete_receiver_with_route(
         &self,
-        request: Request<RemovalRequest>,
+        admitted: Admitted,
+        asked: RemovalRequest,
     ) -> Result<ApplyReply, Status> {
-        let admitted = self.admit_to(&request, &request.get_ref().namespace).await?;
-        let RemovalRequest { request_id, namespace, name } = request.into_inner();
+        let RemovalRequest { request_id, namespace, name, .. } = asked;
         let receiver = self.must_find(Receiver, &namespace, &name).await?;
         let route = self.find(Route, &namespace, &name).await?;
         let is_lost =

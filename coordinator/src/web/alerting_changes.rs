@@ -6,13 +6,14 @@ use probity_api::{
     Changed, MaintenanceCancellation, MaintenanceEnd, MaintenanceStart, ReceiverAddition,
     ReceiverRemoval, ReceiverTest, SilenceEnd,
 };
+use probity_proto::ResourceKind;
 use probity_proto::last_release::sentences;
 use probity_rpc::client::request_id;
 use probity_rpc::v1::operator_server::Operator;
 use probity_rpc::v1::*;
 use tonic::Status;
 
-use super::change_route::{Author, Change, Post, on_leader, route};
+use super::change_route::{Author, Change, Post, on_leader, remove, route};
 use super::shared::Shared;
 use crate::drafts::mail::Mail;
 
@@ -77,15 +78,11 @@ impl Change for MaintenanceEnd {
 }
 
 impl Change for MaintenanceCancellation {
-    const METHOD: &str = "CancelMaintenance";
+    const METHOD: &str = "RemoveResource";
     const EXAMPLE: (&str, &str) = ("maintenance", r#"{"namespace": "shop", "name": "work-1"}"#);
 
     async fn make(self, on: &Shared, by: Author) -> Result<Changed, Status> {
-        let MaintenanceCancellation { namespace, name } = self;
-        let message = Some(format!("Deleted {name}."));
-        let asked = RemovalRequest { request_id: request_id(), namespace, name };
-        on_leader!(on.cancel_maintenance(asked, by)).await?;
-        Ok(Changed { message, ..Changed::default() })
+        remove(on, by, ResourceKind::Maintenance, self.namespace, self.name, 0).await
     }
 }
 
@@ -134,15 +131,11 @@ impl Change for Mail {
 }
 
 impl Change for ReceiverRemoval {
-    const METHOD: &str = "RemoveReceiver";
+    const METHOD: &str = "RemoveResource";
     const EXAMPLE: (&str, &str) = ("receiver", r#"{"namespace": "shop", "name": "chat"}"#);
 
     async fn make(self, on: &Shared, by: Author) -> Result<Changed, Status> {
-        let ReceiverRemoval { namespace, name } = self;
-        let message = Some(format!("Deleted {name}."));
-        let asked = RemovalRequest { request_id: request_id(), namespace, name };
-        let notes = on_leader!(on.remove_receiver(asked, by)).await?.notes;
-        Ok(Changed { message, notes, ..Changed::default() })
+        remove(on, by, ResourceKind::Receiver, self.namespace, self.name, 0).await
     }
 }
 

@@ -9,6 +9,11 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, post};
 use probity_api::{Changed, ErrorCode};
+use probity_proto::ResourceKind;
+use probity_rpc::client::request_id;
+use probity_rpc::last_release;
+use probity_rpc::v1::operator_server::Operator;
+use probity_rpc::v1::{ApplyReply, RemovalRequest, SaveResourceRequest};
 use probity_server::listen::Link;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::de::DeserializeOwned;
@@ -107,6 +112,36 @@ macro_rules! on_leader {
     };
 }
 pub(super) use on_leader;
+
+/// Saves a resource on the leader, with the limits of a form.
+pub(super) async fn save(
+    on: &Shared,
+    by: Author,
+    asked: SaveResourceRequest,
+) -> Result<ApplyReply, Status> {
+    let here = |request| on.operator.save_resource(request);
+    on.operator.change_over_http(by, asked, here, last_release::save_resource).await
+}
+
+/// Deletes a resource on the leader, with the limits of a form. `version` is the one that the form
+/// has shown, or 0 for a kind that no form edits.
+pub(super) async fn remove(
+    on: &Shared,
+    by: Author,
+    kind: ResourceKind,
+    namespace: String,
+    name: String,
+    version: i64,
+) -> Result<Changed, Status> {
+    let message = Some(format!("Deleted {name}."));
+    let kind = kind.into();
+    let asked =
+        RemovalRequest { request_id: request_id(), namespace, name, updated_at_us: version, kind };
+    let here = |request| on.operator.remove_resource(request);
+    let reply =
+        on.operator.change_over_http(by, asked, here, last_release::remove_resource).await?;
+    Ok(Changed { message, notes: reply.notes, ..Changed::default() })
+}
 
 pub(super) fn refusal(status: &Status) -> Response {
     let code = match status.code() {

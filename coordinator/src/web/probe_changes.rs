@@ -14,7 +14,7 @@ use probity_rpc::v1::operator_server::Operator;
 use probity_rpc::v1::*;
 use tonic::Status;
 
-use super::change_route::{Author, Change, Post, on_leader, route};
+use super::change_route::{Author, Change, Post, on_leader, remove, route, save};
 use super::reader::is_one_host;
 use super::shared::Shared;
 use crate::drafts;
@@ -110,20 +110,21 @@ impl Change for EditReview {
 }
 
 impl Change for ProbeEdit {
-    const METHOD: &str = "SaveProbe";
+    const METHOD: &str = "SaveResource";
     const EXAMPLE: (&str, &str) = ("probe", r#"{"namespace": "shop", "definition": "YAML"}"#);
 
     async fn make(self, on: &Shared, by: Author) -> Result<Changed, Status> {
         let ProbeEdit { namespace, definition, name, version: updated_at_us } = self;
         let (definition, note) = reject_denials(on, &by, definition).await?;
-        let asked = SaveProbeRequest {
+        let asked = SaveResourceRequest {
+            kind: ResourceKind::Probe.into(),
             request_id: request_id(),
             namespace,
             definition,
             name,
             updated_at_us,
         };
-        let reply = on_leader!(on.save_probe(asked, by)).await?;
+        let reply = save(on, by, asked).await?;
         let mut keys = reply.changes.into_iter().filter_map(|change| change.key);
         let key = keys.find(|key| key.kind == ResourceKind::Probe).unwrap_or_default();
         Ok(Changed {
@@ -137,21 +138,14 @@ impl Change for ProbeEdit {
 }
 
 impl Change for ProbeDeletion {
-    const METHOD: &str = "DeleteProbe";
+    const METHOD: &str = "RemoveResource";
     const EXAMPLE: (&str, &str) =
         ("deletion", r#"{"namespace": "shop", "name": "web", "version": 1}"#);
 
     async fn make(self, on: &Shared, by: Author) -> Result<Changed, Status> {
-        let ProbeDeletion { namespace, name, version: updated_at_us } = self;
-        let message = Some(format!("Deleted {name}."));
-        let asked = DeleteProbeRequest { request_id: request_id(), namespace, name, updated_at_us };
-        let notes = on_leader!(on.delete_probe(asked, by)).await?.notes;
-        Ok(Changed {
-            message,
-            notes,
-            page: Some(on.sub_path.join("/probes")),
-            ..Changed::default()
-        })
+        let ProbeDeletion { namespace, name, version } = self;
+        let deleted = remove(on, by, ResourceKind::Probe, namespace, name, version).await?;
+        Ok(Changed { page: Some(on.sub_path.join("/probes")), ..deleted })
     }
 }
 

@@ -16,14 +16,13 @@ use probity_proto::ResourceKind::{Probe, StatusPage};
 use probity_proto::v1::Resource;
 use probity_proto::v1::resource::Spec;
 use probity_rpc::client::request_id;
-use probity_rpc::v1::operator_server::Operator;
-use probity_rpc::v1::{DeleteStatusPageRequest, SaveStatusPageRequest};
+use probity_rpc::v1::SaveResourceRequest;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;
 use tonic::Status;
 
-use super::change_route::{Author, Change, Post, on_leader, route};
+use super::change_route::{Author, Change, Post, remove, route, save};
 use super::forms::{Asked, choices};
 use super::lists::Filter;
 use super::reader::{Reader, page};
@@ -232,7 +231,7 @@ impl StatusPageEdit {
 }
 
 impl Change for StatusPageEdit {
-    const METHOD: &str = "SaveStatusPage";
+    const METHOD: &str = "SaveResource";
     const EXAMPLE: (&str, &str) = (
         "status page",
         concat!(
@@ -248,32 +247,27 @@ impl Change for StatusPageEdit {
         }
         let name = name_of(&self.name);
         let page = on.sub_path.join(&format!("/status-pages/{}/{name}", self.namespace));
-        let asked = SaveStatusPageRequest {
+        let asked = SaveResourceRequest {
+            kind: StatusPage.into(),
+            name: String::new(),
             request_id: request_id(),
             definition: self.definition(&name),
             namespace: self.namespace,
             updated_at_us: self.version,
         };
-        on_leader!(on.save_status_page(asked, by)).await?;
+        save(on, by, asked).await?;
         let message = Some(format!("Saved {name}."));
         Ok(Changed { name: Some(name), message, page: Some(page), ..Changed::default() })
     }
 }
 
 impl Change for StatusPageDeletion {
-    const METHOD: &str = "DeleteStatusPage";
+    const METHOD: &str = "RemoveResource";
     const EXAMPLE: (&str, &str) =
         ("deletion", r#"{"namespace": "shop", "name": "public", "version": 1}"#);
 
     async fn make(self, on: &Shared, by: Author) -> Result<Changed, Status> {
-        let asked = DeleteStatusPageRequest {
-            request_id: request_id(),
-            namespace: self.namespace,
-            name: self.name.clone(),
-            updated_at_us: self.version,
-        };
-        on_leader!(on.delete_status_page(asked, by)).await?;
-        let message = Some(format!("Deleted {}.", self.name));
-        Ok(Changed { message, page: Some(on.sub_path.join("/status-pages")), ..Changed::default() })
+        let deleted = remove(on, by, StatusPage, self.namespace, self.name, self.version).await?;
+        Ok(Changed { page: Some(on.sub_path.join("/status-pages")), ..deleted })
     }
 }

@@ -387,13 +387,9 @@ pub const RULES: &[Rule] = &[
     write("Operator/EndMaintenance", CHANGE, Scope::Namespace),
     write("Operator/StartMaintenance", CHANGE, Scope::Namespace),
     write("Operator/PlanMaintenance", CHANGE, Scope::Namespace),
-    write("Operator/CancelMaintenance", CHANGE, Scope::Namespace),
     write("Operator/AddReceiver", CHANGE, Scope::Namespace),
-    write("Operator/RemoveReceiver", CHANGE, Scope::Namespace),
-    write("Operator/SaveProbe", CHANGE, Scope::Namespace),
-    write("Operator/DeleteProbe", CHANGE, Scope::Namespace),
-    write("Operator/SaveStatusPage", CHANGE, Scope::Namespace),
-    write("Operator/DeleteStatusPage", CHANGE, Scope::Namespace),
+    write("Operator/SaveResource", CHANGE, Scope::Namespace),
+    write("Operator/RemoveResource", CHANGE, Scope::Namespace),
     write("Operator/ReviewEdit", CHANGE, Scope::Namespace),
     write("Operator/ProposeProbe", CHANGE, Scope::Namespace),
     write("Operator/TryProbe", CHANGE, Scope::Namespace),
@@ -411,6 +407,13 @@ pub const RULES: &[Rule] = &[
     write("Access/Renew", &ROLES, Scope::Any),
     write("Access/CreateToken", ADMINISTER, Scope::Cluster),
     write("Access/Revoke", ADMINISTER, Scope::Cluster),
+    // Only for the last release.
+    write("Operator/SaveProbe", CHANGE, Scope::Namespace),
+    write("Operator/SaveStatusPage", CHANGE, Scope::Namespace),
+    write("Operator/DeleteProbe", CHANGE, Scope::Namespace),
+    write("Operator/DeleteStatusPage", CHANGE, Scope::Namespace),
+    write("Operator/CancelMaintenance", CHANGE, Scope::Namespace),
+    write("Operator/RemoveReceiver", CHANGE, Scope::Namespace),
 ];
 
 /// Returns the rule for the path of a request, such as `/probity.v1.Operator/Apply`.

@@ -16,6 +16,7 @@ pub mod enrol;
 mod issued_by_probity;
 pub mod kept_secrets;
 mod last_addresses;
+pub mod last_release;
 pub mod oauth;
 pub mod pki;
 pub mod redact;

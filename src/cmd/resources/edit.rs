@@ -13,9 +13,11 @@ use probity_api::{Metadata, ResourceOrigin};
 use probity_proto::ResourceKind;
 use probity_proto::v1::{Resource, ResourceKey};
 use probity_resources::{as_written, owned_slo};
+use probity_rpc::last_release::save_resource;
 use probity_rpc::v1::{
-    AppliedChange, ApplyReply, ApplyRequest, ReviewEditRequest, SaveProbeRequest, SourceFile,
+    AppliedChange, ApplyReply, ApplyRequest, ReviewEditRequest, SaveResourceRequest, SourceFile,
 };
+use tonic::Request;
 
 use super::change::review_of;
 use super::source_files::{Sources, Staged, find_stored, key_of, name_of};
@@ -280,14 +282,17 @@ impl Edit {
             Destination::FileAndStore => Some(Staged::write(&self.original, text)?),
             Destination::Store => None,
             Destination::Form => {
-                let asked = SaveProbeRequest {
+                let asked = SaveResourceRequest {
+                    kind: ResourceKind::Probe.into(),
                     request_id: request_id(),
                     namespace: self.key.namespace.clone(),
                     definition: text.to_owned(),
                     name: self.key.name.clone(),
                     updated_at_us: self.metadata.updated_at.unwrap_or_default().as_microsecond(),
                 };
-                return api.call(async |mut c| c.save_probe(asked.clone()).await).await;
+                return api
+                    .call(async |c| save_resource(c, Request::new(asked.clone())).await)
+                    .await;
             }
         };
         let reply = apply::send(api, request).await?;
