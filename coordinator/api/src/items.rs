@@ -200,18 +200,6 @@ pub(crate) fn document(CopiedResource { resource: r, file_gone }: CopiedResource
     }
 }
 
-pub(crate) fn annotation(a: &AnnotationRecord) -> Object<wire::Annotation> {
-    named("Annotation", &a.namespace, &a.sequence.to_string()).with(wire::Annotation {
-        at: timestamp(a.at_us),
-        text: a.text.clone(),
-        subject: text(&a.subject),
-        url: text(&a.url),
-        rollback: text(&a.rollback),
-        author: text(&a.author),
-        actor: text(&a.actor),
-    })
-}
-
 /// The object for a prober. `checks` is the number of checks that it runs.
 pub(crate) fn prober(live: &Live<'_>, p: &ProberRecord, checks: usize) -> Object<wire::Prober> {
     let heard = live.fleet.get(&p.name);

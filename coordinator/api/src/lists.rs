@@ -22,6 +22,7 @@ use crate::incremental::{IncrementalRead, StateReader, TimeSlice, run};
 use crate::items::{self, Picked};
 use crate::kind::Kind;
 use crate::page::{Content, Page};
+use crate::probe_edits::annotation;
 use crate::request::Query;
 use crate::scope::Scope;
 use crate::{alerts, game_days, incidents, waiting};
@@ -212,7 +213,7 @@ impl List {
             seen.map(|a| (a.sequence as i64, a.key())).collect()
         };
         self.newest(keys, turn, |key| {
-            state.annotations.get(key).map(|a| Picked::made(items::annotation(a)))
+            state.annotations.get(key).map(|a| Picked::made(annotation(a)))
         })
     }
 

@@ -13,7 +13,7 @@ use probity_proto::{ResourceKind, zone};
 
 use crate::health::{self, Assessor, Ranked, doubted_checks};
 use crate::incremental::{StateReader, fold_kind};
-use crate::owner_texts::display_name;
+use crate::owner_texts::{display_name, searched_text};
 use crate::scope::Scope;
 use crate::zones::names;
 
@@ -89,16 +89,6 @@ pub(crate) async fn wall(
     wall.affected_more = wall.affected.len().saturating_sub(AFFECTED_MAX);
     wall.affected.truncate(AFFECTED_MAX);
     Ok(wall)
-}
-
-/// Returns the text that a search is matched against: the probe's namespace, name and labels.
-pub(crate) fn searched_text(probe: &Resource) -> String {
-    let mut text = String::with_capacity(128);
-    text.extend([&probe.namespace, "/", &probe.name]);
-    for (name, value) in &probe.labels {
-        text.extend([" ", name, "=", value]);
-    }
-    text
 }
 
 /// The probers that run a probe. They can repeat.

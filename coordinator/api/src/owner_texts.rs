@@ -107,6 +107,16 @@ struct Document {
     metadata: Value,
 }
 
+/// Returns the text that a search is matched against: the probe's namespace, name and labels.
+pub(crate) fn searched_text(probe: &Resource) -> String {
+    let mut text = String::with_capacity(128);
+    text.extend([&probe.namespace, "/", &probe.name]);
+    for (name, value) in &probe.labels {
+        text.extend([" ", name, "=", value]);
+    }
+    text
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -6,7 +6,8 @@ use probity_core::State;
 use probity_proto::v1::{AnnotationRecord, AuditRecord};
 use serde_json::Value;
 
-use crate::items;
+use crate::convert::{text, timestamp};
+use crate::item::named;
 use crate::scope::Scope;
 
 /// An apply can edit thousands of probes, and a page has room for a few.
@@ -25,10 +26,20 @@ pub(crate) fn newest(
 
 /// The newest edits of all probes that a reader may see.
 pub fn probe_edits(state: &State, scope: &Scope) -> Vec<Object<Annotation>> {
-    newest(state, |record| scope.may_read(&record.namespace))
-        .iter()
-        .map(items::annotation)
-        .collect()
+    newest(state, |record| scope.may_read(&record.namespace)).iter().map(annotation).collect()
+}
+
+/// The object for an announced change, or for an edit.
+pub(crate) fn annotation(a: &AnnotationRecord) -> Object<Annotation> {
+    named("Annotation", &a.namespace, &a.sequence.to_string()).with(Annotation {
+        at: timestamp(a.at_us),
+        text: a.text.clone(),
+        subject: text(&a.subject),
+        url: text(&a.url),
+        rollback: text(&a.rollback),
+        author: text(&a.author),
+        actor: text(&a.actor),
+    })
 }
 
 /// `None` if the edit has left the `spec` alone.

@@ -18,8 +18,8 @@ use super::cells::{cell, is_gap};
 use crate::as_of::as_of;
 use crate::convert::verdict;
 use crate::incremental::{StateReader, fold};
-use crate::overview::searched_text;
 use crate::owner_texts;
+use crate::owner_texts::searched_text;
 use crate::scope::Scope;
 
 /// With 16 zones, one read of the state builds 1,600 cells.
