@@ -230,7 +230,7 @@ mod tests {
         axis.add_events(&[incident], Now { at: at(300), zone: &Zone::default() });
 
         assert_eq!(axis.behind.len(), 1);
-        let band = &axis.behind[0].0;
+        let band = axis.behind[0].clone().into_string();
         assert!(band.contains(r#"outage" x="80.00%" width="10.00%""#), "{band}");
     }
 
