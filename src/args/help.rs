@@ -1,7 +1,4 @@
 //! Fits `probity --help` on one screen: it describes the everyday commands, and names the rest.
-//!
-//! Superseded spellings are hidden only from the help and the suggestions. They keep working, so
-//! the reference and the recorded surface still have them.
 
 use clap::Command;
 
@@ -26,27 +23,6 @@ const MORE: [Group; 7] = [
     ("Other", &[]),
 ];
 
-/// The subcommands that a top-level verb replaces.
-const SUPERSEDED: [Group; 4] = [
-    ("alert", &["list", "history", "undelivered", "ack", "silence", "silences", "unsilence"]),
-    ("incident", &["list", "show", "ack", "silence"]),
-    ("maintenance", &["list"]),
-    ("gameday", &["list"]),
-];
-
-pub(crate) fn hide_superseded(mut root: Command) -> Command {
-    for (group, names) in SUPERSEDED {
-        for name in names {
-            root = root.mut_subcommand(group, |g| g.mut_subcommand(name, |c| c.hide(true)));
-        }
-    }
-    for flag in ["login", "read", "annotate"] {
-        let hide = |token: Command| token.mut_arg(flag, |argument| argument.hide(true));
-        root = root.mut_subcommand("ca", |ca| ca.mut_subcommand("token", hide));
-    }
-    root
-}
-
 /// Gives the root command its grouped help.
 pub(crate) fn grouped(root: Command) -> Command {
     let style = *root.get_styles().get_header();
@@ -68,5 +44,5 @@ pub(crate) fn grouped(root: Command) -> Command {
     }
     template += "\n`probity COMMAND --help` has examples, and options such as -n and -o.\n\
         Exit codes: 0 success, 1 negative result, 2 usage error, 3 unreachable or no quorum.";
-    hide_superseded(root).help_template(template)
+    root.help_template(template)
 }

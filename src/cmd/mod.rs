@@ -16,17 +16,16 @@ pub(crate) mod slo;
 pub(crate) mod up;
 
 use crate::args::{
-    AckArgs, AlertCommand, CaCommand, Cli, Command, GameDayCommand, NameArgs, Output,
-    ReceiverCommand, SloCommand, TargetsCommand,
+    AlertCommand, CaCommand, Cli, Command, GameDayCommand, Output, ReceiverCommand, SloCommand,
+    TargetsCommand,
 };
 use crate::client::api::Api;
-use crate::client::kind::Kind;
 use crate::client::renewal;
 use crate::client::settings::Settings;
 use crate::client::trace::CommandTrace;
 use crate::{Fail, Outcome};
 use access::{ca, ca_issue, ca_revoke, context, token};
-use alerts::{alert, annotate, incident, maintenance, on_call, receiver, silence};
+use alerts::{alert, annotate, incident, maintenance, on_call, receiver};
 use chaos::{approve, drill, fault, gameday, gameday_notes, halt, proxy, shop};
 use cluster::{backup, invite, join, members, restore, status, top};
 use probes::{add, history, pause, probe, probe_files, trial, uptime, zones};
@@ -157,14 +156,14 @@ async fn run_on_cluster(
         Command::Events(args) => get::events(api, args, format).await,
         Command::Audit(args) => get::audit(api, args, format).await,
         Command::Incident(command) => incident::run(api, command, format).await,
-        Command::Alert(command) => run_alert(api, command, output).await,
+        Command::Alert(AlertCommand::Explain { name }) => alert::explain(api, &name, format).await,
         Command::Slo(command) => slo::run(api, command, output).await,
         Command::GameDay(command) => run_game_day(api, command, output).await,
         Command::Targets(command) => run_targets(api, command).await,
         Command::Receiver(command) => run_receiver(api, command, output).await,
         Command::Drill(args) => drill::run(api, args, format).await,
         Command::Annotate(args) => annotate::annotate(api, args, format).await,
-        Command::Maintenance(command) => maintenance::run(api, command, format).await,
+        Command::Maintenance(command) => maintenance::run(api, command).await,
         Command::Halt(args) => halt::run(api, args, format).await,
         Command::Invite(args) => invite::run(api, settings, args, format).await,
         Command::Cluster(command) => members::run(api, settings, command, format).await,
@@ -206,27 +205,6 @@ async fn run_receiver(api: &mut Api, command: ReceiverCommand, output: Output) -
     receiver::test(api, name, output.format()).await
 }
 
-async fn run_alert(api: &mut Api, command: AlertCommand, output: Output) -> Outcome {
-    let format = output.format();
-    match command {
-        AlertCommand::List(args) => get::list(api, Kind::Alert, format, args.all_namespaces).await,
-        AlertCommand::History => get::plain(api, Kind::Episode, format).await,
-        AlertCommand::Undelivered(args) => {
-            get::list(api, Kind::Undelivered, format, args.all_namespaces).await
-        }
-        AlertCommand::Explain { name } => alert::explain(api, &name, format).await,
-        AlertCommand::Ack { name, reason, undo } => {
-            let name = NameArgs { first: name, second: None };
-            on_call::ack_alert(api, AckArgs { name, reason, undo }).await
-        }
-        AlertCommand::Silence(args) => on_call::silence_alert(api, args, format).await,
-        AlertCommand::Silences => get::plain(api, Kind::Silence, format).await,
-        AlertCommand::Unsilence { ids } => {
-            silence::end(api, ids).await.map(|()| std::process::ExitCode::SUCCESS)
-        }
-    }
-}
-
 async fn run_game_day(api: &mut Api, command: GameDayCommand, output: Output) -> Outcome {
     let format = output.format();
     match command {
@@ -238,7 +216,6 @@ async fn run_game_day(api: &mut Api, command: GameDayCommand, output: Output) ->
         GameDayCommand::Observe(args) => gameday::observe(api, args, output).await,
         GameDayCommand::Explore(args) => gameday::explore::run(api, &args, output).await,
         GameDayCommand::Trend { scenario } => gameday::trend::show(api, &scenario, format).await,
-        GameDayCommand::List => get::plain(api, Kind::GameDay, format).await,
         GameDayCommand::Report { name, html } => gameday::report(api, &name, html, output).await,
         GameDayCommand::Abort { name, reason } => gameday::abort(api, &name, reason).await,
     }

@@ -106,8 +106,6 @@ fn names_of(command: &mut Command) -> Option<Arguments<'_>> {
         Some((Kind::Resource(ResourceKind::Receiver), vec![name]))
     } else if let Command::Maintenance(MaintenanceCommand::End { name: Some(name) }) = command {
         Some((Kind::MAINTENANCE, vec![name]))
-    } else if let Command::Alert(AlertCommand::Unsilence { ids }) = command {
-        Some((Kind::Silence, ids.iter_mut().collect()))
     } else if let Command::Cluster(
         ClusterCommand::Replace { member, .. }
         | ClusterCommand::Remove { member }
@@ -145,6 +143,6 @@ fn names_of_game_day(command: &mut GameDayCommand) -> Option<Arguments<'_>> {
         | GameDayCommand::Note { name, .. }
         | GameDayCommand::Continue { name, .. }
         | GameDayCommand::Abort { name, .. } => (Kind::GameDay, vec![name]),
-        GameDayCommand::Explore(_) | GameDayCommand::List => return None,
+        GameDayCommand::Explore(_) => return None,
     })
 }

@@ -59,7 +59,7 @@ pub(crate) fn suggest(args: &[String]) -> Option<String> {
     let mut root = Cli::command();
     root.build();
     let (words, flags) = split(&root, args);
-    let root = crate::args::help::hide_superseded(Cli::command());
+    let root = Cli::command();
     let mut all = candidates::of(&root, &words);
     // If only a flag is wrong, the command stays as it is.
     if matches!(check(&words), None | Some(Problem::Missing(_))) && !is_misread(&words) {

@@ -15,9 +15,6 @@ use serde_json::Value;
 
 use crate::render::cells::{cell, optional, pairs, written};
 
-/// The status of a maintenance. The first release sends none.
-pub(crate) type Status = Option<Maintenance>;
-
 /// The `spec` as its author wrote it, so a text can also be a number, and a list a single value.
 #[derive(Deserialize)]
 struct Spec {
@@ -42,8 +39,19 @@ struct Schedule {
     time_zone: Option<String>,
 }
 
-fn spec(maintenance: &Object<Status>) -> Option<Spec> {
+fn spec(maintenance: &Object<Maintenance>) -> Option<Spec> {
     Spec::deserialize(maintenance.spec.as_ref()?).ok()
+}
+
+/// The position of a maintenance in a list: the running ones, the planned ones, and then those that
+/// are over. In each group, the one that is nearest to now comes first.
+pub(crate) fn rank(status: &Maintenance) -> (u8, i64) {
+    let [start, end] = [status.start, status.end].map(|t| t.map_or(0, |time| time.as_second()));
+    match status.phase {
+        MaintenancePhase::Running => (0, end),
+        MaintenancePhase::Planned => (1, start),
+        MaintenancePhase::Over | MaintenancePhase::Other(_) => (2, -end),
+    }
 }
 
 /// Formats the timing of a maintenance for a table:
@@ -51,9 +59,8 @@ fn spec(maintenance: &Object<Status>) -> Option<Spec> {
 /// - `in 20 min: START to END` if it starts in 20 minutes
 /// - `for 20 min: START to END` if it is running and has 20 minutes left
 /// - `20 min ago` if it ended 20 minutes ago
-pub(crate) fn when(maintenance: &Object<Status>) -> String {
-    let Some(Maintenance { phase, start: Some(start), end: Some(end), .. }) = &maintenance.status
-    else {
+pub(crate) fn when(maintenance: &Object<Maintenance>) -> String {
+    let Maintenance { phase, start: Some(start), end: Some(end), .. } = &maintenance.status else {
         return "-".to_owned();
     };
     let zone = spec(maintenance).and_then(|spec| spec.schedule.time_zone).unwrap_or_default();
@@ -71,7 +78,7 @@ pub(crate) fn when(maintenance: &Object<Status>) -> String {
 
 /// Returns the names and labels by which a maintenance selects its probes and SLOs, as text for a
 /// table.
-pub(crate) fn selects(maintenance: &Object<Status>) -> String {
+pub(crate) fn selects(maintenance: &Object<Maintenance>) -> String {
     let Some(Spec { selector, .. }) = spec(maintenance) else { return "-".to_owned() };
     let names = match &selector.names {
         Some(Value::Array(names)) => names.iter().map(written).collect::<Vec<_>>().join(","),
@@ -86,11 +93,11 @@ pub(crate) fn selects(maintenance: &Object<Status>) -> String {
     }
 }
 
-pub(crate) fn reason(maintenance: &Object<Status>) -> String {
+pub(crate) fn reason(maintenance: &Object<Maintenance>) -> String {
     optional(&spec(maintenance).and_then(|spec| spec.reason).as_ref().map(written))
 }
 
-pub(crate) fn effect(maintenance: &Object<Status>) -> String {
+pub(crate) fn effect(maintenance: &Object<Maintenance>) -> String {
     optional(&spec(maintenance).map(|spec| {
         effects(
             &spec.notifications.unwrap_or(MaintenanceNotifications::Suppress),

@@ -3,7 +3,7 @@
 //! To add a column, add one line to `columns`, or to `wide` if only `-o wide` shows it.
 
 use probity_api::{
-    Alert, AlertState, Annotation, Audit, Episode, Event, Fault, GameDay, Incident,
+    Alert, AlertState, Annotation, Audit, Episode, Event, Fault, GameDay, Incident, Maintenance,
     MaintenanceProbing, Member, Object, Outcome, Probe, Prober, Revocation, Silence, Slo, Token,
     Undelivered,
 };
@@ -93,7 +93,7 @@ pub(crate) fn layout(kind: Kind) -> &'static dyn AnyLayout {
     match kind {
         Kind::Resource(ResourceKind::Probe) => &PROBES,
         Kind::Resource(ResourceKind::Slo) => &Objectives,
-        Kind::Resource(ResourceKind::Maintenance) => &MAINTENANCES,
+        Kind::Resource(ResourceKind::Maintenance) => &MaintenanceWindows,
         Kind::Resource(ResourceKind::Scenario) => &SCENARIOS,
         Kind::Resource(BurnRatePolicy | Receiver | Route | GameDayPolicy | StatusPage) => {
             &DOCUMENTS
@@ -214,15 +214,30 @@ impl AnyLayout for Objectives {
     }
 }
 
-pub(crate) const MAINTENANCES: Layout<maintenance_cells::Status> = Layout::of(&[
+const MAINTENANCES: Layout<Maintenance> = Layout::of(&[
     ("MAINTENANCE", name),
-    ("STATE", |m| optional(&m.status.as_ref().map(|status| &status.phase))),
+    ("STATE", |m| cell(&m.status.phase)),
     ("WHEN", maintenance_cells::when),
     ("SELECTS", maintenance_cells::selects),
     ("EFFECT", maintenance_cells::effect),
     ("BY", |m| optional(&m.metadata.created_by)),
     ("REASON", maintenance_cells::reason),
 ]);
+
+/// The table of maintenance windows begins with the active ones, followed by the upcoming ones.
+struct MaintenanceWindows;
+
+impl AnyLayout for MaintenanceWindows {
+    fn table(&self, items: &[Value], extras: Extras) -> Result<Vec<Line>, Fail> {
+        let mut all = items.iter().map(parse).collect::<Result<Vec<Object<Maintenance>>, _>>()?;
+        all.sort_by_key(|window| maintenance_cells::rank(&window.status));
+        Ok(MAINTENANCES.lines(&all, extras))
+    }
+
+    fn cells(&self, item: &Value) -> Result<Vec<String>, Fail> {
+        MAINTENANCES.cells(item)
+    }
+}
 
 const PROBERS: Layout<Prober> = Layout::of(&[
     ("PROBER", name),

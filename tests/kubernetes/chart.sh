@@ -155,8 +155,8 @@ step_renewal() {
 step_account() {
     await "the probe is up" is_up
     shows '.runs.unexplained == 0 and .runs.good > 0' status
-    shows '.items == []' alert history -n shop
-    shows '.items == []' alert history -n default
+    shows '.items == []' get episodes -n shop
+    shows '.items == []' get episodes -n default
     say "no alert has fired; runs: $(probity status -o json </dev/null | jq -c .runs)"
 }
 
@@ -182,7 +182,7 @@ END
     await "the pod is found" shows 'tostring | contains("shop/web-")' gameday plan web-outage -n shop
     probity gameday run web-outage -n shop --yes </dev/null
     shows '[.items[].status.labels | .alertname + " " + .probe] | unique == ["ProbityProbeDown web"]' \
-        alert history -n shop
+        get episodes -n shop
     [[ $(kubectl -n shop describe pods) == *FaultInjected*process.pause* ]] || fail "the pod has no Event"
 }
 

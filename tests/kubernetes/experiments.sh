@@ -32,7 +32,7 @@ END
     await "all pods are announced" shows '[.steps[0].targets[]] != []' gameday plan "$1" -n tiers
     began=$(uptime_s)
     probity gameday run "$1" -n tiers --yes </dev/null | tee "$WORK/day.txt" || true
-    name=$(probity gameday list -n tiers -o json </dev/null | jq -r '.items | max_by(.status.startedAt).metadata.name')
+    name=$(probity get gamedays -n tiers -o json </dev/null | jq -r '.items | max_by(.status.startedAt).metadata.name')
     probity gameday report "$name" -n tiers -o json </dev/null >"$WORK/day.json" || true
     read_client
     report_has ".result == \"$2\""

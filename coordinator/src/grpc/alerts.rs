@@ -1,4 +1,4 @@
-//! Handles `alert silence`, `alert unsilence`, `alert ack` and `incident ack`.
+//! Handles `silence`, `delete silence` and `ack`.
 
 use probity_core::admission::Change;
 use probity_core::alerting::matchable;

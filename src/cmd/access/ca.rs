@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use probity_proto::v1::TokenUse;
 use probity_proto::{names, units};
-use probity_rpc::access::{Grant, READ, Role};
+use probity_rpc::access::{Grant, Role};
 use probity_rpc::enrol::{
     self, ANNOTATE_PREFIX, JoinToken, LOGIN_PREFIX, READ_PREFIX, enrol, new_id, new_secret,
 };
@@ -254,13 +254,35 @@ pub(crate) async fn token(
     args: CaTokenArgs,
     format: Format,
 ) -> Outcome {
-    let part = token_owner(&args)?;
-    let token_use = match (&args.read, &args.annotate) {
-        (Some(_), _) => TokenUse::Read,
-        (_, Some(_)) => TokenUse::Annotate,
-        _ if args.login.is_some() => TokenUse::Login,
-        _ => TokenUse::Enrol,
+    let lifetime_us = match &args.lifetime {
+        Some(lifetime) => duration_us("--lifetime", lifetime)?,
+        None => 0,
     };
+    let token = NewToken {
+        token_use: TokenUse::Enrol,
+        owner: token_owner(&args)?,
+        valid_us: duration_us("--valid", &args.valid)?,
+        lifetime_us,
+    };
+    create_token(api, settings, token, format).await
+}
+
+/// The terms of a token.
+pub(super) struct NewToken {
+    pub(super) token_use: TokenUse,
+    pub(super) owner: Part,
+    pub(super) valid_us: u64,
+    /// The lifetime of the certificate for which the token enrols. 0 selects the default.
+    pub(super) lifetime_us: u64,
+}
+
+/// Registers a token with the cluster, and prints it.
+pub(super) async fn create_token(
+    api: &mut Api,
+    settings: &Settings,
+    NewToken { token_use, owner: part, valid_us, lifetime_us }: NewToken,
+    format: Format,
+) -> Outcome {
     let files = settings.tls_dir.as_ref().map(TlsFiles::new).ok_or_else(|| Fail::misuse(NO_TLS))?;
     // The secret is created here. The cluster only receives its hash.
     let (id, (secret, hash)) = (new_id(), new_secret());
@@ -274,19 +296,14 @@ pub(crate) async fn token(
             JoinToken { token: format!("{id}.{secret}"), root_fingerprint }.describe()
         }
     };
-    let is_enrolment = token_use == TokenUse::Enrol;
-    let valid = args.valid.as_deref().unwrap_or(if is_enrolment { "1h" } else { "90d" });
     let request = CreateTokenRequest {
         request_id: request_id(),
         r#use: token_use as i32,
         name: part.name.clone(),
         grants: part.grants.iter().map(ToString::to_string).collect(),
         hosts: part.hosts.clone(),
-        valid_us: duration_us("--valid", valid)?,
-        lifetime_us: match &args.lifetime {
-            Some(lifetime) => duration_us("--lifetime", lifetime)?,
-            None => 0,
-        },
+        valid_us,
+        lifetime_us,
         id: id.clone(),
         hash,
     };
@@ -305,7 +322,7 @@ pub(crate) async fn token(
     }
     // Standard output only contains the token, so that it can be piped.
     print_out!("{token}");
-    let validity = if is_enrolment { "valid once," } else { "valid" };
+    let validity = if token_use == TokenUse::Enrol { "valid once," } else { "valid" };
     print_err!(
         "token {id} for {} ({}), {validity} until {until}; it is shown only once",
         part.name,
@@ -321,33 +338,12 @@ fn token_owner(args: &CaTokenArgs) -> Result<Part, Fail> {
         Ok(Part::with_role(name, Role::Prober))
     } else if let Some(text) = &args.coordinator {
         coordinator(text)
-    } else if let Some(text) = args.client.as_ref().or(args.login.as_ref()) {
+    } else if let Some(text) = &args.client {
         client(text)
-    } else if let Some(text) = &args.read {
-        if text.contains('=') {
-            client(text).map(as_reader)
-        } else {
-            client(&format!("{text}=viewer"))
-        }
-    } else if let Some(text) = &args.annotate {
-        if text.contains('=') { client(text) } else { client(&format!("{text}=annotator")) }
     } else {
-        Err("expected --prober, --coordinator, --client, --login, --read or --annotate".to_owned())
+        Err("expected --prober, --coordinator or --client".to_owned())
     };
     part.map_err(Fail::misuse)
-}
-
-/// Replaces roles such as operator by what a read token gives of them.
-fn as_reader(mut part: Part) -> Part {
-    for grant in part.grants.iter_mut().filter(|g| g.role != Role::Viewer && READ.contains(&g.role))
-    {
-        print_err!(
-            "warning: this token only reads; `--login {}={grant}` gives the role",
-            part.name
-        );
-        grant.role = Role::Viewer;
-    }
-    part
 }
 
 fn how_to_use_token(token_use: TokenUse, part: &Part) -> &'static str {

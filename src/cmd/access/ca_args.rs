@@ -89,7 +89,7 @@ pub(crate) struct CaInitArgs {
     pub(crate) days: u32,
 }
 
-#[derive(Debug, Default, Args)]
+#[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("who").required(true))]
 pub(crate) struct CaTokenArgs {
     /// Create a token for a prober with this name
@@ -104,23 +104,11 @@ pub(crate) struct CaTokenArgs {
     /// chaos, annotator and admin
     #[arg(long, value_name = "NAME=ROLES", group = "who")]
     pub(crate) client: Option<String>,
-    /// Create a token with all rights of its roles, as in anna=operator. A user logs in to the
-    /// web pages with it, and a program sends it with each request
-    #[arg(long, value_name = "NAME=ROLES", group = "who", conflicts_with = "lifetime")]
-    pub(crate) login: Option<String>,
-    /// Create a read-only token for the HTTP API. NAME is the token's owner. To allow only some
-    /// namespaces, add roles, as in grafana=viewer:shop,viewer:web
-    #[arg(long, value_name = "NAME[=ROLES]", group = "who")]
-    pub(crate) read: Option<String>,
-    /// Create a token that can only add annotations. NAME is the token's owner, such as a CI job.
-    /// To allow only one namespace, add a role, as in ci=annotator:shop
-    #[arg(long, value_name = "NAME[=ROLES]", group = "who")]
-    pub(crate) annotate: Option<String>,
-    /// How long the token is valid [default: 1h to enrol, otherwise 90d]
-    #[arg(long, value_name = "DURATION")]
-    pub(crate) valid: Option<String>,
+    /// How long the token is valid
+    #[arg(long, default_value = "1h", value_name = "DURATION")]
+    pub(crate) valid: String,
     /// How long the certificate is valid; it is renewed automatically [default: 365d]
-    #[arg(long, value_name = "DURATION", conflicts_with_all = ["read", "annotate"])]
+    #[arg(long, value_name = "DURATION")]
     pub(crate) lifetime: Option<String>,
 }
 

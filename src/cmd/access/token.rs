@@ -4,9 +4,10 @@
 use probity_api::{List, Object, Token, TokenUse};
 use probity_coordinator::revocation_text;
 use probity_core::token_text;
+use probity_proto::v1;
 
 use super::{ca, ca_revoke};
-use crate::args::{CaRevokeArgs, CaTokenArgs, Format, TokenCommand};
+use crate::args::{CaRevokeArgs, Format, TokenCommand};
 use crate::client::api::Api;
 use crate::client::kind::Kind;
 use crate::client::names::Query;
@@ -29,10 +30,15 @@ pub(crate) async fn run(
                     print_err!("note: {wide} applies to all namespaces, unlike `{narrow}`");
                 }
             }
-            let args = CaTokenArgs { valid: Some(valid), ..choose_type(&name, &role) };
-            ca::token(api, settings, args, format).await
+            let token = ca::NewToken {
+                token_use: choose_type(&role),
+                owner: ca::client(&format!("{name}={}", role.join(","))).map_err(Fail::misuse)?,
+                valid_us: ca::duration_us("--valid", &valid)?,
+                lifetime_us: 0,
+            };
+            ca::create_token(api, settings, token, format).await
         }
-        TokenCommand::List => get::plain(api, Kind::Token, format).await,
+        TokenCommand::List => get::list(api, Kind::Token, format).await,
         TokenCommand::Revoke { token, reason } => {
             let mut what = token;
             if Vec::from_iter(token_text::find(&what)).is_empty() {
@@ -44,15 +50,14 @@ pub(crate) async fn run(
     }
 }
 
-fn choose_type(name: &str, roles: &[String]) -> CaTokenArgs {
-    let owner = Some(format!("{name}={}", roles.join(",")));
+fn choose_type(roles: &[String]) -> v1::TokenUse {
     let has_only = |wanted: &str| roles.iter().all(|role| role.split(':').next() == Some(wanted));
     if has_only("viewer") {
-        CaTokenArgs { read: owner, ..CaTokenArgs::default() }
+        v1::TokenUse::Read
     } else if has_only("annotator") {
-        CaTokenArgs { annotate: owner, ..CaTokenArgs::default() }
+        v1::TokenUse::Annotate
     } else {
-        CaTokenArgs { login: owner, ..CaTokenArgs::default() }
+        v1::TokenUse::Login
     }
 }
 
@@ -90,12 +95,11 @@ mod tests {
 
     #[test]
     fn roles_decide_the_type_of_a_token() {
-        let of =
-            |roles: &str| choose_type("a", &Vec::from_iter(roles.split(',').map(String::from)));
+        let of = |roles: &str| choose_type(&Vec::from_iter(roles.split(',').map(String::from)));
 
-        assert_eq!(of("viewer:shop").read.as_deref(), Some("a=viewer:shop"));
-        assert_eq!(of("annotator").annotate.as_deref(), Some("a=annotator"));
-        assert_eq!(of("viewer,operator:shop").login.as_deref(), Some("a=viewer,operator:shop"));
+        assert_eq!(of("viewer:shop"), v1::TokenUse::Read);
+        assert_eq!(of("annotator"), v1::TokenUse::Annotate);
+        assert_eq!(of("viewer,operator:shop"), v1::TokenUse::Login);
     }
 
     #[test]

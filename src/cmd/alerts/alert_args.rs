@@ -1,15 +1,9 @@
-//! Arguments of `probity alert`.
+//! Arguments of `probity alert` and `probity silence`.
 
 use clap::{Args, Subcommand};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum AlertCommand {
-    /// List alerts that are pending, firing or cooling down (recovered, but not yet resolved)
-    List(NamespacesArgs),
-    /// List past and current firings of alerts, latest first
-    History,
-    /// List the notifications whose delivery has failed or is still pending
-    Undelivered(NamespacesArgs),
     /// Show which receivers an alert notifies; exits with 1 if it cannot notify any
     #[command(after_help = "Examples:\n  probity alert explain shop-availability/page-1h\n  \
                             probity alert explain shop/down")]
@@ -18,51 +12,6 @@ pub(crate) enum AlertCommand {
         #[arg(value_name = "SLO/RULE")]
         name: String,
     },
-    /// Acknowledge a firing alert with the rest of its incident, also in PagerDuty and Opsgenie
-    #[command(
-        after_help = "Examples:\n  probity alert ack checkout/page-1h --reason 'rolling back'\n  \
-            probity alert ack checkout/page-1h --undo"
-    )]
-    Ack {
-        /// The alert, as SLO/RULE or PROBE/RULE
-        #[arg(value_name = "SLO/RULE")]
-        name: String,
-        /// Note for others, such as 'rolling back'
-        #[arg(long, default_value = "", hide_default_value = true)]
-        reason: String,
-        /// Withdraw the acknowledgement
-        #[arg(long, conflicts_with = "reason")]
-        undo: bool,
-    },
-    /// Suppress the notifications of some alerts for a while.
-    ///
-    /// Receivers that already know of an alert still get its "resolved" notification. When the
-    /// silence ends, receivers are notified of the problems that still exist
-    #[command(
-        after_help = "Examples:\n  probity alert silence checkout/page-1h --for 2h --reason \
-            'database upgrade'\n  probity alert silence checkout --for 30m            all alerts \
-            of this SLO\n  probity alert silence --match service=shop,severity=ticket --for 1d\n  \
-            probity alert silences                             shows them\n  probity alert \
-            unsilence s-3                        ends one"
-    )]
-    Silence(SilenceArgs),
-    /// List active silences
-    Silences,
-    /// End silences early
-    #[command(after_help = "Example:\n  probity alert unsilence s-3")]
-    Unsilence {
-        /// Ids, such as s-3
-        #[arg(value_name = "ID", required = true)]
-        ids: Vec<String>,
-    },
-}
-
-/// Selects the namespaces that a list covers.
-#[derive(Debug, Args)]
-pub(crate) struct NamespacesArgs {
-    /// All namespaces
-    #[arg(long, short = 'A')]
-    pub(crate) all_namespaces: bool,
 }
 
 #[derive(Debug, Clone, Args)]

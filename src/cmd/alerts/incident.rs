@@ -1,16 +1,14 @@
-//! The command `incident`: lists, shows, acknowledges and silences incidents, and adds notes.
+//! Describes and acknowledges an incident, and adds notes to it.
 
 use std::process::ExitCode;
 
 use probity_api::{Episode, Incident, IncidentEvent, Object, Outage, OutageState};
 use probity_rpc::v1::{AcknowledgeAlertRequest, AnnotateRequest};
-use serde_json::{Value, json};
+use serde_json::json;
 
-use super::silence;
-use crate::args::{Format, IncidentCommand, SilenceArgs};
-use crate::client::api::{Api, parse, print_answer, request_id};
+use crate::args::{AckArgs, Format, IncidentCommand};
+use crate::client::api::{Api, print_answer, request_id};
 use crate::client::kind::Kind;
-use crate::cmd::resources::get;
 use crate::cmd::shared::why;
 use crate::render::alert_cells::{held_by, outage_length, outage_span};
 use crate::render::cells::{ago, cell, date_time, joined};
@@ -33,60 +31,33 @@ const EVENT_COLUMNS: &[Column<IncidentEvent>] =
     &[("AT", |e| date_time(e.at)), ("WHAT HAPPENED", |e| cell(&e.text))];
 
 pub(crate) async fn run(api: &mut Api, command: IncidentCommand, format: Format) -> Outcome {
-    match command {
-        IncidentCommand::List(args) => {
-            return get::list(api, Kind::Incident, format, args.all_namespaces).await;
-        }
-        IncidentCommand::Show { number } => {
-            let value = read(api, number).await?;
-            let mut described = Vec::new();
-            if matches!(format, Format::Table | Format::Wide) {
-                described = describe(api, &parse(&value)?).await?;
-            }
-            print_result(format, &value, || described);
-        }
-        IncidentCommand::Ack { number, reason, undo } => {
-            let request = AcknowledgeAlertRequest {
-                request_id: request_id(),
-                namespace: api.namespace.clone(),
-                alert: String::new(),
-                incident: number,
-                reason,
-                undo,
-            };
-            api.call(async |mut c| c.acknowledge_alert(request.clone()).await).await?;
-            let say = |incident: &Object<Incident>| vec![after_ack(&request, incident).into()];
-            print_answer(format, &read(api, number).await?, say)?;
-        }
-        IncidentCommand::Silence { number, duration, reason } => {
-            let args = SilenceArgs {
-                alert: None,
-                name: None,
-                target: None,
-                labels: None,
-                duration,
-                reason,
-            };
-            return silence::add_for(api, number, args, format).await;
-        }
-        IncidentCommand::Note { number, text } => {
-            let request = AnnotateRequest {
-                request_id: request_id(),
-                namespace: api.namespace.clone(),
-                subject: format!("Incident/{number}"),
-                text,
-                ..AnnotateRequest::default()
-            };
-            let reply = api.call(async |mut c| c.annotate(request.clone()).await).await?;
-            let value = json!({"name": reply.name, "namespace": reply.namespace});
-            print_result(format, &value, || vec![format!("note added to incident {number}")]);
-        }
-    }
+    let IncidentCommand::Note { number, text } = command;
+    let request = AnnotateRequest {
+        request_id: request_id(),
+        namespace: api.namespace.clone(),
+        subject: format!("Incident/{number}"),
+        text,
+        ..AnnotateRequest::default()
+    };
+    let reply = api.call(async |mut c| c.annotate(request.clone()).await).await?;
+    let value = json!({"name": reply.name, "namespace": reply.namespace});
+    print_result(format, &value, || vec![format!("note added to incident {number}")]);
     Ok(ExitCode::SUCCESS)
 }
 
-async fn read(api: &mut Api, number: u64) -> Result<Value, Fail> {
-    api.read(&api.item_path(Kind::Incident, &number.to_string())).await
+pub(super) async fn ack(api: &mut Api, number: u64, args: AckArgs, format: Format) -> Outcome {
+    let request = AcknowledgeAlertRequest {
+        request_id: request_id(),
+        namespace: api.namespace.clone(),
+        alert: String::new(),
+        incident: number,
+        reason: args.reason,
+        undo: args.undo,
+    };
+    api.call(async |mut c| c.acknowledge_alert(request.clone()).await).await?;
+    let incident = api.read(&api.item_path(Kind::Incident, &number.to_string())).await?;
+    print_answer(format, &incident, |incident| vec![after_ack(&request, incident).into()])?;
+    Ok(ExitCode::SUCCESS)
 }
 
 fn after_ack(asked: &AcknowledgeAlertRequest, incident: &Object<Incident>) -> String {

@@ -1,22 +1,21 @@
-//! The command `maintenance`: starts, ends and lists planned work. A maintenance that this command
-//! starts is an ordinary resource, so `get`, `describe` and `delete` work on it too.
+//! The command `maintenance`: starts and ends planned work. A maintenance that this command starts
+//! is an ordinary resource, so `get`, `describe` and `delete` work on it too.
 
 use std::process::ExitCode;
 
 use jiff::tz::TimeZone;
-use probity_api::{List, MaintenancePhase, Object};
+use probity_api::{List, Maintenance, MaintenancePhase, Object};
 use probity_proto::ResourceKind;
 use probity_proto::names::Name;
 use probity_rpc::v1::{ApplyRequest, EndMaintenanceRequest, SourceFile};
 use serde_json::json;
 
-use crate::args::{Format, MaintenanceCommand, MaintenanceStartArgs};
-use crate::client::api::{Api, encode, items, items_mut, parse, print_answer, request_id};
+use crate::args::{MaintenanceCommand, MaintenanceStartArgs};
+use crate::client::api::{Api, encode, items, parse, request_id};
 use crate::client::kind::Kind;
 use crate::cmd::shared::apply;
-use crate::render::maintenance_cells::Status;
-use crate::render::output::{Line, Table, json_line, print_out};
-use crate::render::tables::MAINTENANCES;
+use crate::render::maintenance_cells::rank;
+use crate::render::output::{json_line, print_out};
 use crate::{Fail, Outcome, exit};
 
 /// A new maintenance is named after its selector. The name uses at most this many characters of the
@@ -26,29 +25,16 @@ const NAME_CHARS_MAX: usize = 40;
 /// and so on up to `shop-100`.
 const SAME_NAME_MAX: usize = 100;
 
-pub(crate) async fn run(api: &mut Api, command: MaintenanceCommand, format: Format) -> Outcome {
+pub(crate) async fn run(api: &mut Api, command: MaintenanceCommand) -> Outcome {
     match command {
         MaintenanceCommand::Start(args) => start(api, args).await,
         MaintenanceCommand::End { name } => end(api, name).await,
-        MaintenanceCommand::List => show_list(api, format).await,
     }
 }
 
 /// Reads all maintenances of the namespace.
-async fn read_all(api: &mut Api) -> Result<Vec<Object<Status>>, Fail> {
-    Ok(api.get::<List<Status>>(&api.list_path(Kind::MAINTENANCE)).await?.items)
-}
-
-/// The place of a maintenance in `list`: the running ones, the planned ones, and then those that
-/// are over. In each group, the one that is nearest to now comes first.
-fn rank(status: &Status) -> (u8, i64) {
-    let Some(status) = status else { return (2, 0) };
-    let [start, end] = [status.start, status.end].map(|t| t.map_or(0, |time| time.as_second()));
-    match status.phase {
-        MaintenancePhase::Running => (0, end),
-        MaintenancePhase::Planned => (1, start),
-        MaintenancePhase::Over | MaintenancePhase::Other(_) => (2, -end),
-    }
+async fn read_all(api: &mut Api) -> Result<Vec<Object<Maintenance>>, Fail> {
+    Ok(api.get::<List<Maintenance>>(&api.list_path(Kind::MAINTENANCE)).await?.items)
 }
 
 async fn start(api: &mut Api, args: MaintenanceStartArgs) -> Outcome {
@@ -73,7 +59,6 @@ async fn start(api: &mut Api, args: MaintenanceStartArgs) -> Outcome {
             "reason": args.reason,
         },
     });
-    // An older coordinator does not know this field.
     if args.dependents {
         document["spec"]["dependents"] = "suppress".into();
     }
@@ -139,7 +124,7 @@ async fn must_select(api: &mut Api, selector: &str) -> Result<(), Fail> {
 /// Returns an unused name for a new maintenance. The name is derived from `selector`, the text that
 /// chooses the affected probes and SLOs. For example, `app=shop` gives `app-shop`, or `app-shop-2`
 /// if that name is taken.
-fn free_name(maintenances: &[Object<Status>], selector: &str) -> Result<String, Fail> {
+fn free_name(maintenances: &[Object<Maintenance>], selector: &str) -> Result<String, Fail> {
     let word = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_lowercase() } else { '-' };
     let text: String = selector.chars().take(NAME_CHARS_MAX).map(word).collect();
     let base = match text.trim_matches('-') {
@@ -166,10 +151,8 @@ async fn end(api: &mut Api, name: Option<String>) -> Outcome {
     Ok(ExitCode::SUCCESS)
 }
 
-fn only_running(maintenances: &[Object<Status>], namespace: &str) -> Result<String, Fail> {
-    let is_running = |m: &&Object<Status>| {
-        m.status.as_ref().is_some_and(|status| status.phase == MaintenancePhase::Running)
-    };
+fn only_running(maintenances: &[Object<Maintenance>], namespace: &str) -> Result<String, Fail> {
+    let is_running = |m: &&Object<Maintenance>| m.status.phase == MaintenancePhase::Running;
     let mut running: Vec<_> = maintenances.iter().filter(is_running).collect();
     running.sort_by_key(|m| rank(&m.status));
     let names: Vec<String> = running.iter().map(|m| m.metadata.name.clone()).collect();
@@ -178,24 +161,6 @@ fn only_running(maintenances: &[Object<Status>], namespace: &str) -> Result<Stri
         [name] => Ok(name.clone()),
         _ => Err(Fail::misuse(format!("name an active maintenance window: {}", names.join(", ")))),
     }
-}
-
-async fn show_list(api: &mut Api, format: Format) -> Outcome {
-    let mut value = api.read(&api.list_path(Kind::MAINTENANCE)).await?;
-    // The JSON is sorted, so that all formats have the same order.
-    if let Some(items) = items_mut(&mut value) {
-        items.sort_by_cached_key(|item| parse(item).ok().map(|m: Object<Status>| rank(&m.status)));
-    }
-    print_answer(format, &value, |List { items, .. }: &List<Status>| {
-        if items.is_empty() {
-            return vec![Line::from(format!(
-                "no maintenance window in namespace {}",
-                api.namespace
-            ))];
-        }
-        Table::of(MAINTENANCES.columns, items).lines()
-    })?;
-    Ok(ExitCode::SUCCESS)
 }
 
 #[cfg(test)]

@@ -18,8 +18,6 @@ pub(crate) enum MaintenanceCommand {
         /// Name of the maintenance window [default: the active one]
         name: Option<String>,
     },
-    /// List maintenance windows: active ones first, then upcoming ones
-    List,
 }
 
 #[derive(Debug, Args)]

@@ -8,21 +8,21 @@ use probity_api::{Episode, List, Object, Silence};
 use serde_json::json;
 
 use super::{incident, silence};
-use crate::args::{AckArgs, Format, IncidentCommand, SilenceArgs};
+use crate::args::{AckArgs, Format, SilenceArgs};
 use crate::client::alert_sources::{KINDS, Sources};
 use crate::client::api::{Api, parse, print_answer};
 use crate::client::kind::Kind;
 use crate::client::lookup;
 use crate::client::names::{Name, Query};
-use crate::render::output::{print_lines, print_result};
+use crate::render::output::print_result;
 use crate::{Fail, Outcome, exit};
 
 pub(crate) async fn ack(api: &mut Api, args: AckArgs, format: Format) -> Outcome {
     let name = lookup::find(api, &args.name.query(&KINDS)?).await?;
-    let AckArgs { reason, undo, .. } = args;
     if let Some(number) = find_incident(api, &name).await? {
-        return incident::run(api, IncidentCommand::Ack { number, reason, undo }, format).await;
+        return incident::ack(api, number, args, format).await;
     }
+    let AckArgs { reason, undo, .. } = args;
     let mut names = vec![name.name.clone()];
     if name.kind != Kind::Alert {
         let mut alerts = Sources::of(api, &name).await?.read_alerts(api).await?;
@@ -83,41 +83,6 @@ pub(crate) async fn silence(api: &mut Api, args: SilenceArgs, format: Format) ->
         list.items.iter().flat_map(|one| silence::lines(one, number.unwrap_or(0))).collect()
     })?;
     Ok(ExitCode::SUCCESS)
-}
-
-/// `alert ack`, which tries its argument as the name of an alert first.
-pub(crate) async fn ack_alert(api: &mut Api, args: AckArgs) -> Outcome {
-    let text = &args.name.first;
-    match silence::acknowledge(api, text.clone(), args.reason.clone(), args.undo).await {
-        Ok(lines) => print_lines(&lines),
-        Err(fail) => {
-            must_name_another(api, text, fail).await?;
-            return ack(api, args, Format::Table).await;
-        }
-    }
-    Ok(ExitCode::SUCCESS)
-}
-
-/// `alert silence`, for which a bare name means the SLO before the probe.
-pub(crate) async fn silence_alert(api: &mut Api, args: SilenceArgs, format: Format) -> Outcome {
-    if args.name.is_none() {
-        let Err(fail) = silence::add_for(api, 0, args.clone(), format).await else {
-            return Ok(ExitCode::SUCCESS);
-        };
-        must_name_another(api, args.alert.as_deref().unwrap_or_default(), fail).await?;
-    }
-    silence(api, args, format).await
-}
-
-/// Returns the coordinator's rejection of a name, unless that name has another reading.
-async fn must_name_another(api: &Api, text: &str, fail: Fail) -> Result<(), Fail> {
-    if fail.code == exit::NO
-        && let Ok(Some(name)) = lookup::try_find(&mut api.clone(), &Query::new(text, &KINDS)).await
-        && (name.kind != Kind::Alert || name.name != text)
-    {
-        return Ok(());
-    }
-    Err(fail)
 }
 
 /// A built-in alert, such as one of `prober:NAME`, is an object only while it fires. It can be

@@ -1,7 +1,6 @@
 //! Sends the requests that create and end silences, and that acknowledge alerts.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::process::ExitCode;
 
 use probity_api::{Alert, List, Object, Silence};
 use probity_proto::units;
@@ -9,30 +8,17 @@ use probity_rpc::v1::{
     AcknowledgeAlertRequest, EndSilenceRequest, SilenceAlertsReply, SilenceAlertsRequest,
 };
 
-use crate::args::{Format, SilenceArgs};
-use crate::client::api::{Api, print_answer, request_id};
-use crate::client::kind::Kind;
+use crate::Fail;
+use crate::args::SilenceArgs;
+use crate::client::api::{Api, request_id};
 use crate::render::cells::{pairs, remaining};
 use crate::render::output::{Line, print_error, print_out};
-use crate::{Fail, Outcome};
 
 /// An incident can have thousands of alerts, so additional ones are only counted.
 const NAMED_MAX: usize = 20;
 
 /// Silences the incident with this number, or with 0 the alerts that `args` select.
-pub(crate) async fn add_for(
-    api: &mut Api,
-    incident: u64,
-    args: SilenceArgs,
-    format: Format,
-) -> Outcome {
-    let id = create(api, incident, args).await?;
-    let silence = api.read(&api.item_path(Kind::Silence, &id)).await?;
-    print_answer(format, &silence, |silence| lines(silence, incident))?;
-    Ok(ExitCode::SUCCESS)
-}
-
-/// Like [`add_for`], but only returns the id.
+/// Returns the id of the silence.
 pub(crate) async fn create(
     api: &mut Api,
     incident: u64,

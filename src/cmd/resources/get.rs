@@ -122,20 +122,8 @@ fn path(api: &Api, kind: Kind, args: &GetArgs, format: Format) -> Result<String,
 }
 
 /// Prints all objects of a kind in the current namespace.
-pub(crate) async fn plain(api: &mut Api, kind: Kind, format: Format) -> Outcome {
-    list(api, kind, format, false).await
-}
-
-/// Prints the objects of a kind in one namespace, or in all.
-pub(crate) async fn list(
-    api: &mut Api,
-    kind: Kind,
-    format: Format,
-    all_namespaces: bool,
-) -> Outcome {
-    let path =
-        if all_namespaces { format!("/api/v1/{}", kind.plural()) } else { api.list_path(kind) };
-    View { kind, format, all_namespaces }.print(&api.read(&path).await?)?;
+pub(crate) async fn list(api: &mut Api, kind: Kind, format: Format) -> Outcome {
+    View { kind, format, all_namespaces: false }.print(&api.read(&api.list_path(kind)).await?)?;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -126,12 +126,11 @@ impl Secured {
         Client { server: self.grpc.clone(), tls_dir: Some(bare) }
     }
 
-    /// Creates and returns a read-only token for the HTTP API. The parameter `of` gives the token's
-    /// owner and optional roles, such as `wall=viewer:shop`. The token is also saved in the file
-    /// `name`.
-    pub(crate) fn read_token(&self, name: &str, of: &str) -> String {
-        let path = self.token(name, &["--read", of]);
-        std::fs::read_to_string(path).expect("a token").trim().to_owned()
+    /// Creates and returns a read-only token for the HTTP API.
+    pub(crate) fn read_token(&self, owner: &str, flags: &[&str]) -> String {
+        let said = self.admin.run(&[&["token", "create", owner], flags].concat());
+        assert_eq!(said.code, 0, "{said:?}");
+        said.out.trim().to_owned()
     }
 }
 

@@ -112,7 +112,7 @@ fn login_token_counts_in_a_header_and_not_in_a_cookie() {
         return;
     }
     let api = Api::start();
-    let token = api.cluster.client.run(&["ca", "token", "--login", "job=operator:shop"]).out;
+    let token = api.cluster.client.run(&["token", "create", "job", "--role", "operator:shop"]).out;
     let [cookie, bearer] = ["Cookie: __Host-probity-session-0=", "Authorization: Bearer "]
         .map(|start| format!("{start}{}", token.trim()));
     let send = |request, header| api.curl("", request, &[YAML, header], &probe("web")).0;
@@ -133,7 +133,7 @@ fn refused_requests_change_nothing() {
     let api = Api::start();
     api.change(APPLY, &probe("web"));
     let changed = probe("web") + "  interval: 1m\n";
-    let token = api.cluster.client.run(&["ca", "token", "--read", "wall"]).out;
+    let token = api.cluster.client.run(&["token", "create", "wall"]).out;
     let reader = format!("Authorization: Bearer {}", token.trim());
     wait_for("the token", || (api.curl("", "GET status", &[&reader], "").0 == 200).then_some(()));
     for request in [APPLY, "POST delete?namespace=shop", "DELETE probes/shop/web"] {

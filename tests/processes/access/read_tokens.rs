@@ -24,8 +24,8 @@ fn http_port_answers_known_clients_only() {
         return;
     }
     let cluster = Secured::start();
-    let all = cluster.read_token("r1", "grafana");
-    let shop = cluster.read_token("r2", "wall=viewer:shop");
+    let all = cluster.read_token("grafana", &[]);
+    let shop = cluster.read_token("wall", &["--role=viewer:shop"]);
 
     assert_eq!(cluster.http("/healthz", &[]).0, 200);
     let (status, said) = cluster.http("/api/v1/status", &[]);
@@ -74,7 +74,7 @@ fn http_port_only_reads_and_refuses_foreign_hosts() {
         return;
     }
     let cluster = Secured::start();
-    let all = cluster.read_token("r1", "grafana");
+    let all = cluster.read_token("grafana", &[]);
     // The HTTP port accepts no method that writes, for any user.
     for method in ["POST", "PUT", "DELETE", "PATCH", "OPTIONS", "TRACE"] {
         assert_eq!(
@@ -107,7 +107,7 @@ fn http_port_only_reads_and_refuses_foreign_hosts() {
 #[test]
 fn command_line_reads_with_a_token_of_its_context() {
     let cluster = Secured::start();
-    let all = cluster.read_token("r1", "grafana");
+    let all = cluster.read_token("grafana", &[]);
     // The command line can read with a token, but not write.
     let client = cluster.client_without_certificate();
     let with_token = |args: &[&str]| -> CommandOutput {
@@ -172,9 +172,8 @@ fn watch_ends_when_its_credential_expires_or_is_revoked() {
         watching.stderr.take().expect("piped").read_to_string(&mut err).expect("text");
         (code, err)
     };
-    let revoked = cluster.read_token("r1", "wall=viewer:shop");
-    let brief = cluster.token("r2", &["--read", "brief=viewer:shop", "--valid", "3s"]);
-    let brief = std::fs::read_to_string(brief).expect("a token").trim().to_owned();
+    let revoked = cluster.read_token("wall", &["--role=viewer:shop"]);
+    let brief = cluster.read_token("brief", &["--role=viewer:shop", "--valid=3s"]);
     let reader = cluster.client_without_certificate();
     let (by_revoked, by_brief, by_certificate) = (
         watch(&reader, Some(&revoked)),

@@ -88,7 +88,7 @@ impl OnCall {
 
     fn alert(&self, rule: &str, what: &str, wanted: impl Fn(&Value) -> bool) -> Value {
         let name = format!("door/{rule}");
-        let list = self.cluster.client.wait_json(what, &["alert", "list"], |list| {
+        let list = self.cluster.client.wait_json(what, &["get", "alerts"], |list| {
             let alerts = list["items"].as_array().into_iter().flatten();
             alerts.into_iter().any(|a| a["metadata"]["name"] == name && wanted(&a["status"]))
         });
@@ -175,12 +175,12 @@ fn people_acknowledge_a_page_here_or_in_pagerduty_while_its_ticket_waits() {
     assert!(status.contains("door/ticket is suppressed by page"), "{status}");
 
     // An acknowledgement in Probity is forwarded to PagerDuty.
-    let said = client.run(&["alert", "ack", "door/page", "--reason", "on it"]);
+    let said = client.run(&["ack", "door/page", "--reason", "on it"]);
     assert_eq!(said.code, 0, "{said:?}");
     assert_eq!(incidents.wait_for("acknowledge", 1), episode);
-    let list = client.run(&["alert", "list"]).out;
+    let list = client.run(&["get", "alerts"]).out;
     assert!(list.contains("me, "), "{list}");
-    assert_eq!(client.run(&["alert", "ack", "door/page", "--undo"]).code, 0);
+    assert_eq!(client.run(&["ack", "door/page", "--undo"]).code, 0);
     on_call.alert("page", "the undo", |a| a["acknowledged"].is_null());
 
     // An acknowledgement in PagerDuty comes back, at a member that does not lead.
@@ -208,7 +208,7 @@ fn people_acknowledge_a_page_here_or_in_pagerduty_while_its_ticket_waits() {
     assert!(audit.contains("Anna Example") && audit.contains("on it"), "{audit}");
 
     // Neither a repeated request nor an event about an unknown incident changes anything.
-    assert_eq!(client.run(&["alert", "ack", "door/page", "--undo"]).code, 0);
+    assert_eq!(client.run(&["ack", "door/page", "--undo"]).code, 0);
     assert_eq!(on_call.post(follower, hook, &sign(WEBHOOK_SECRET, &event), &event), "200");
     for other in events_about_others(&episode) {
         assert_eq!(on_call.post(follower, hook, &sign(WEBHOOK_SECRET, &other), &other), "200");
@@ -233,7 +233,7 @@ fn silence_by_label_holds_back_a_page_until_it_is_ended() {
     let (pagerduty, incidents) = PagerDuty::start();
     let (tickets, door) = (Recorder::start(), free_ports(1)[0]);
     let reason = ["--for", "2h", "--reason", "new lock"];
-    let silence = [["alert", "silence", "--match", "service=door"].as_slice(), &reason].concat();
+    let silence = [["silence", "--match", "service=door"].as_slice(), &reason].concat();
     let silenced = client.run(&silence);
     assert!(silenced.out.starts_with("silence s-1: alerts with service=door"), "{silenced:?}");
     client.apply(dir.path(), &outage(pagerduty, tickets.address, door));
@@ -245,13 +245,13 @@ fn silence_by_label_holds_back_a_page_until_it_is_ended() {
         explained.contains("currently suppressed by silence s-1 of me: new lock"),
         "{explained}"
     );
-    let listed = client.run(&["alert", "silences"]).out;
+    let listed = client.run(&["get", "silences"]).out;
     assert!(listed.contains("service=door") && listed.contains("1h59m"), "{listed}");
-    let unknown = client.run(&["alert", "silence", "door/pages"]);
+    let unknown = client.run(&["silence", "door/pages"]);
     assert!(unknown.code == 1 && unknown.err.contains("there are: page, ticket"), "{unknown:?}");
     assert_eq!(incidents.count(), 0);
 
-    assert_eq!(client.run(&["alert", "unsilence", "s-1"]).code, 0);
+    assert_eq!(client.run(&["delete", "silence", "s-1"]).code, 0);
     incidents.wait_for("trigger", 1);
 
     on_call.alert("page", "the delivery", |a| a["receivers"][0]["delivered"] == true);

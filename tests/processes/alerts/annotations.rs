@@ -38,10 +38,10 @@ fn ci_announces_changes_with_a_token_or_a_certificate_and_can_do_nothing_else() 
     let cluster =
         Cluster::builder(dir.path()).members(3).tls(&["--client", "ci=annotator:shop"]).start();
     let tls = cluster.tls.clone().expect("TLS files");
-    let created = cluster.client.run(&["ca", "token", "--annotate", "deployer=annotator:shop"]);
+    let created = cluster.client.run(&["token", "create", "deployer", "--role", "annotator:shop"]);
     assert_eq!(created.code, 0, "{created:?}");
     let bearer = format!("Authorization: Bearer {}", created.out.trim());
-    let reader = cluster.client.run(&["ca", "token", "--read", "grafana"]);
+    let reader = cluster.client.run(&["token", "create", "grafana"]);
     let reading = format!("Authorization: Bearer {}", reader.out.trim());
     let ca = path(&tls, "me/ca.crt");
     let (certificate, key) = (path(&tls, "ci/tls.crt"), path(&tls, "ci/tls.key"));

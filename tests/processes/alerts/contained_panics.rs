@@ -51,7 +51,7 @@ fn page_is_retried_after_a_panic() {
 
     apply_outage(&cluster, &pager);
 
-    wait_until_shown(&cluster, &["alert", "undelivered"], ERROR);
+    wait_until_shown(&cluster, &["get", "undelivered"], ERROR);
     assert_contained(&mut cluster, "receiver");
     assert_eq!(notified(&pager, DOWN, "firing").len(), 0);
     panic_at(&cluster, "");

@@ -106,7 +106,7 @@ fn broken_receiver_and_hanging_switch_do_not_stop_other_switches() {
     });
     assert_eq!(counter.count("/search"), before[2], "the receiver of search cannot be notified");
     assert!(counter.count("/hangs") >= 1);
-    let alerts = client.json(&["alert", "list", "-n", "shop"]).expect("alerts").to_string();
+    let alerts = client.json(&["get", "alerts", "-n", "shop"]).expect("alerts").to_string();
     assert!(alerts.contains("\"delivered\":true"), "{alerts}");
 
     client.apply(

@@ -26,7 +26,7 @@ fn outage_is_one_incident_with_one_acknowledgement_and_one_length() {
     ];
     client.apply(dir.path(), &resources.concat());
 
-    let list = client.wait_json("four alerts in one incident", &["incident", "list"], |list| {
+    let list = client.wait_json("four alerts in one incident", &["get", "incidents"], |list| {
         let all = list["items"].as_array();
         all.is_some_and(|all| all.len() == 1 && all[0]["status"]["alertCount"] == 4)
     });
@@ -37,30 +37,30 @@ fn outage_is_one_incident_with_one_acknowledgement_and_one_length() {
     let described = client.run(&["describe", "alert", "db/down"]);
     assert!(described.code == 0 && described.out.contains("is down"), "{described:?}");
 
-    let silenced = client.run(&["alert", "silence", "db/down", "--for", "1h", "--reason", "x"]);
+    let silenced = client.run(&["silence", "db/down", "--for", "1h", "--reason", "x"]);
     assert_eq!(silenced.code, 0, "{silenced:?}");
-    let listed = client.run(&["alert", "list"]).out;
+    let listed = client.run(&["get", "alerts"]).out;
     let row = listed.lines().find(|row| row.starts_with("probe:db/a/down")).expect("the alert");
     assert!(row.contains("none") && row.contains("silence"), "{listed}");
 
     for (flags, verb) in [(&[][..], ""), (&["--undo"], "no longer "), (&[], "")] {
-        let said = client.run(&[&["alert", "ack", "web/down"], flags].concat());
+        let said = client.run(&[&["ack", "web/down"], flags].concat());
         let others = "probe:db/a/down, probe:db/b/down, web/page";
         let expected = format!("also {verb}acknowledged, as part of incident {number}: {others}");
         assert_eq!(said.out.lines().nth(1), Some(expected.as_str()), "{said:?}");
     }
     assert_eq!(client.run(&["incident", "note", number, "the disk is full"]).code, 0);
-    let shown = client.run(&["incident", "show", number]).out;
+    let shown = client.run(&["describe", "incident", number]).out;
     for part in ["is down", "  acknowledged: by ", "the disk is full", "web/page"] {
         assert!(shown.contains(part), "{part}: {shown}");
     }
-    let undone = client.run(&["incident", "ack", number, "--undo"]);
+    let undone = client.run(&["ack", "incident", number, "--undo"]);
     assert!(undone.out.contains("is no longer acknowledged"), "{undone:?}");
 
     let repaired = TcpListener::bind(("127.0.0.1", port)).expect("the port is still free");
     // A listener that accepts nothing fails again when its queue is full.
     std::thread::spawn(move || repaired.incoming().take(10_000).count());
-    let incident = client.wait_json("the end", &["incident", "show", number], |incident| {
+    let incident = client.wait_json("the end", &["describe", "incident", number], |incident| {
         incident["status"]["state"] == "resolved"
     });
     let timeline = incident["status"]["timeline"].as_array().expect("a timeline");

@@ -73,7 +73,7 @@ fn outage_is_one_incident_with_one_key_and_one_acknowledgement() {
     let escalated = second.wait_for("trigger", 1);
     assert_eq!(first.wait_for("trigger", 3), key, "reminders keep the key");
     let client = &on_call.cluster.client;
-    let list = client.wait_json("three alerts in one incident", &["incident", "list"], |list| {
+    let list = client.wait_json("three alerts in one incident", &["get", "incidents"], |list| {
         list["items"]
             .as_array()
             .is_some_and(|all| all.len() == 1 && all[0]["status"]["alertCount"] == 3)
@@ -86,20 +86,20 @@ fn outage_is_one_incident_with_one_key_and_one_acknowledgement() {
     assert_eq!(on_call.post((leader + 1) % 3, path, &signature, &body), "200");
     assert_eq!(first.wait_for("acknowledge", 1), key);
     assert_eq!(client.run(&["incident", "note", number, "the disk is full"]).code, 0);
-    let shown = client.run(&["incident", "show", number]).out;
+    let shown = client.run(&["describe", "incident", number]).out;
     for part in ["db is down", "acknowledged: by Anna Example", "the disk is full", "web/page"] {
         assert!(shown.contains(part), "{part}: {shown}");
     }
-    let undone = client.run(&["incident", "ack", number, "--undo"]);
+    let undone = client.run(&["ack", "incident", number, "--undo"]);
     assert!(undone.out.contains("is no longer acknowledged"), "{undone:?}");
-    assert_eq!(client.run(&["incident", "ack", number]).code, 0);
+    assert_eq!(client.run(&["ack", "incident", number]).code, 0);
 
     let repaired = TcpListener::bind(("127.0.0.1", port)).expect("the port is still free");
     // Connections that nothing accepts would fill the queue of the port.
     std::thread::spawn(move || repaired.incoming().for_each(drop));
     assert_eq!(first.wait_for("resolve", 1), key);
     assert_eq!(second.wait_for("resolve", 1), escalated);
-    let incident = client.json(&["incident", "show", number]).expect("the incident");
+    let incident = client.json(&["describe", "incident", number]).expect("the incident");
     assert_eq!(incident["status"]["state"], "resolved");
     let once = ["began", "note", "unacknowledged", "recovered"];
     let counts = once.map(|wanted| kinds(&incident).iter().filter(|kind| **kind == wanted).count());

@@ -52,7 +52,7 @@ fn receiver_hears_of_an_outage_when_the_maintenance_has_ended() {
     assert!(ended.code == 0 && ended.out.contains("maintenance door has ended"), "{ended:?}");
     wait_for("the notification", || (!pager.bodies().is_empty()).then_some(()));
     assert_eq!(pager.bodies()[0]["data"]["status"], "firing", "{:?}", pager.bodies()[0]);
-    let listed = client.run(&["maintenance", "list"]);
+    let listed = client.run(&["get", "maintenances"]);
     assert!(listed.out.contains("over") && listed.out.contains("CHG-1"), "{listed:?}");
     let audit = client.run(&["audit", "--for", "Maintenance/door"]);
     assert!(audit.out.contains("created") && audit.out.contains("end"), "{audit:?}");

@@ -99,7 +99,7 @@ fn group_is_one_message_that_is_repeated_escalated_acknowledged_and_resolved() {
     let answer = post_webhook(cluster.ports[1], "pager", &event.replace("\"KEY\"", "null"));
     assert!(answer.ends_with("accepted\n"), "{answer}");
     assert_eq!(message(&inbox, alerts, "").headers["authorization"], "Token token=genie");
-    cluster.client.wait_json("both acknowledgements", &["alert", "list"], |list| {
+    cluster.client.wait_json("both acknowledgements", &["get", "alerts"], |list| {
         list.to_string().matches("Anna Example").count() == 2
     });
 
@@ -129,7 +129,7 @@ fn storm_reaches_people_as_digests() {
     cluster.client.apply(dir.path(), &resources.concat());
 
     let count = |path: &str| inbox.all().iter().filter(|one| one.path == path).count();
-    cluster.client.wait_json("each alert at both receivers", &["alert", "list"], |list| {
+    cluster.client.wait_json("each alert at both receivers", &["get", "alerts"], |list| {
         list.to_string().matches("\"firstDeliveredAt\":\"").count() == 80
     });
 

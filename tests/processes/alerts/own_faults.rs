@@ -78,7 +78,7 @@ fn pager_that_answers_late_gets_one_copy_more() {
 
     wait_for("the second attempt", || (pager.count("/pd") == 2).then_some(()));
     let is_delivered = |list: &Value| list["items"].as_array().is_some_and(Vec::is_empty);
-    cluster.client.wait_json("the delivery", &["alert", "undelivered"], is_delivered);
+    cluster.client.wait_json("the delivery", &["get", "undelivered"], is_delivered);
     assert_eq!(pager.count("/pd"), 2);
 }
 

@@ -120,7 +120,7 @@ fn probe_alone_notifies_about_an_outage_and_an_old_certificate() {
     assert_eq!(down["labels"]["severity"], "critical", "{down}");
     assert_eq!(down["labels"]["probe"], "shop", "{down}");
     assert_eq!(down["annotations"]["runbook_url"], "https://wiki.test/shop", "{down}");
-    let listed = client.run(&["alert", "list"]);
+    let listed = client.run(&["get", "alerts"]);
     assert!(listed.out.contains("probe:shop/down"), "{listed:?}");
     for name in ["shop/down", "probe:shop/down"] {
         let explained = client.run(&["alert", "explain", name]);

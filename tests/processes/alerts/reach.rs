@@ -119,7 +119,7 @@ fn broken_links_are_named_before_the_outage() {
     assert!(applied.out.contains("receiver lost was never notified"), "{applied:?}");
     let tested = client.run(&["receiver", "test", "lost"]);
     assert_eq!(tested.code, 1, "{tested:?}");
-    let silence = ["alert", "silence", "--match", "slo=door", "--for", "1h"];
+    let silence = ["silence", "--match", "slo=door", "--for", "1h"];
     assert_eq!(client.run(&silence).code, 0);
 
     for problem in [

@@ -408,7 +408,7 @@ fn undelivered_notifications_are_listed_until_the_receiver_accepts_them() {
                 && !text(status, "/reason").is_empty()
         })
     };
-    let list = ["alert", "undelivered"];
+    let list = ["get", "undelivered"];
     cluster.client.wait_json("both receivers", &list, |list| {
         is_listed(list, "pd", true) && is_listed(list, "away", false)
     });
@@ -449,7 +449,7 @@ fn refused_page_follows_a_new_secret_and_its_missing_confirmation_is_shown() {
     let _prober = cluster.prober("e1", "labels: {zone: eu}");
     let telegram = receiver("chat", "webhook: {url: {secretRef: url}, format: telegram}");
     cluster.client.apply(dir.path(), &(telegram + &outage(free_ports(1)[0], "chat")));
-    cluster.client.wait_json("a final error", &["alert", "undelivered"], |list| {
+    cluster.client.wait_json("a final error", &["get", "undelivered"], |list| {
         let status = &list["items"][0]["status"];
         status["givenUp"] == true && status["nextAttemptAt"].is_string()
     });

@@ -31,7 +31,7 @@ fn undelivered_lists_what_waits_for_a_budget_or_for_hours() {
     cluster.client.apply(dir.path(), &probe("name: second", &door));
 
     wait_for("all that waits", || {
-        let list = cluster.client.run(&["alert", "undelivered"]).out;
+        let list = cluster.client.run(&["get", "undelivered"]).out;
         let counts = ["its turn", "hours of route office"].map(|why| list.matches(why).count());
         (counts == [1, 2]).then_some(())
     });

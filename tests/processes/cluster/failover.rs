@@ -96,7 +96,7 @@ fn count(status: &Value, key: &str) -> u64 {
 
 /// One outage causes one episode, with one notification when it fires and one when it resolves.
 fn check_notifications(client: &Client, pager: &Recorder) {
-    let episodes = client.json(&["alert", "history"]).expect("episodes");
+    let episodes = client.json(&["get", "episodes"]).expect("episodes");
     assert_eq!(
         episodes["items"].as_array().map(Vec::len),
         Some(1),

@@ -97,7 +97,7 @@ fn every_printed_name_is_accepted_by_the_commands_that_take_it() {
         }
         for line in [
             "ls checks",
-            "alert ack web",
+            "ack web",
             "alert explain default/probe:web/down",
             "slo explain SLO/budget",
             "receiver test default/pager -n other",

@@ -111,7 +111,7 @@ fn demo_runs_a_game_day_and_remembers_it() {
     for measured in report["status"]["measured"].as_array().expect("measured lines") {
         assert_eq!(measured["ok"], true, "{measured}");
     }
-    let episodes = client.json(&["alert", "history"]).expect("episodes");
+    let episodes = client.json(&["get", "episodes"]).expect("episodes");
     assert_eq!(episodes["items"].as_array().map(Vec::len), Some(1), "{episodes}");
     wait_for("the pager's two lines", || {
         let log = server.log();

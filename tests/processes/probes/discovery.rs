@@ -241,7 +241,7 @@ impl System {
         });
         assert!(up(&held, 4));
         assert_eq!(discovery(&held)["held"]["lostFirst"], json!(["s2", "s3"]));
-        let alerts = self.client.json(&["alert", "list"]).expect("alerts");
+        let alerts = self.client.json(&["get", "alerts"]).expect("alerts");
         assert!(
             alerts["items"]
                 .as_array()

@@ -122,16 +122,16 @@ fn ticket_of_one_zone_is_handled_by_its_name() {
     let client = &fleet.cluster.client;
 
     fleet.fail("sin");
-    let listed = fleet.await_output("incident list", "from sin");
+    let listed = fleet.await_output("get incidents", "from sin");
 
     let row = listed.lines().find(|row| row.contains("from sin")).expect("the incident");
-    let shown = client.run(&["incident", "show", row.split(' ').next().expect("a number")]);
+    let shown = client.run(&["describe", "incident", row.split(' ').next().expect("a number")]);
     assert!(shown.out.contains("prober geo-1 in zone geo"), "{shown:?}");
     for (command, part) in [
-        ("alert list", "shop/down:zone"),
-        ("alert ack shop/down:zone", "acknowledged"),
+        ("get alerts", "shop/down:zone"),
+        ("ack shop/down:zone", "acknowledged"),
         ("alert explain shop/down:zone", "severity=ticket"),
-        ("alert silence shop/down:zone --for 1h --reason known", "extent=zone"),
+        ("silence shop/down:zone --for 1h --reason known", "extent=zone"),
         ("status", "is suppressed by"),
     ] {
         let said = client.run(&Vec::from_iter(command.split(' ')));

@@ -93,7 +93,7 @@ fn token_in_use_is_reported_before_its_expiry_until_it_is_revoked() {
     let up = Up::new();
     let clock = WallClock::new(&up.path("clock"));
     let mut server = start_with(&up, &clock);
-    let token = succeed(&up.admin(), &["ca", "token", "--read", "wall", "--valid", "10d"]);
+    let token = succeed(&up.admin(), &["token", "create", "wall", "--valid", "10d"]);
     let status = || run_with(&up.admin(), &clock, &["status", "-o", "json"]).out;
     let advice = "probity token create wall --role viewer --valid 10d";
 

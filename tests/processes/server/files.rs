@@ -43,7 +43,7 @@ fn mistake_in_a_file_changes_nothing_and_does_not_stop_a_server() {
     server.wait_for_line("resources/a.yaml:10:");
     assert_eq!(up.admin().run(&["get", "probe", "new"]).code, 1);
     let warns = |answer: &serde_json::Value| answer.to_string().contains("reload failed");
-    up.admin().wait_json("the ticket", &["alert", "list"], |all| {
+    up.admin().wait_json("the ticket", &["get", "alerts"], |all| {
         all.to_string().contains("files-refused")
     });
     up.admin().wait_json("the warning", &["status"], warns);

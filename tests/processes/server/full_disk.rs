@@ -49,7 +49,7 @@ fn low_disk_space_is_a_ticket_until_space_is_freed() {
 
     up.write("data/ballast", &"x".repeat(free_bytes - (10 << 20)));
     client.wait_json("the warning", &["status"], warns);
-    client.wait_json("the ticket", &["alert", "list"], |all| {
+    client.wait_json("the ticket", &["get", "alerts"], |all| {
         all.to_string().contains("disk-space-low")
     });
 

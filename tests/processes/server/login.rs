@@ -28,7 +28,7 @@ fn listening_beyond_loopback_needs_tls_and_a_login() {
         let up = Up::new();
         up.write("resources/a.yaml", &up.probe("web"));
         let _server = up.start(&["--listen", "0.0.0.0:8443"]);
-        let token = succeed(&up.admin(), &["ca", "token", "--login", "anna=viewer"]);
+        let token = succeed(&up.admin(), &["token", "create", "anna"]);
 
         let (url, ca) = ("https://127.0.0.1:8443/", "data/tls/ca.crt");
         assert_eq!(curl(&up, url, &["--cacert", ca]), 401);
@@ -104,8 +104,8 @@ fn only_login_tokens_have_the_rights_of_their_roles() {
         CommandOutput::from(command.env("PROBITY_TOKEN", token).output().expect("it runs"))
     };
     let old = earlier_read_token(&up);
-    let read = up.admin().run(&["ca", "token", "--read", "wall=operator"]);
-    let anna = succeed(&up.admin(), &["ca", "token", "--login", "anna=operator:shop"]);
+    let read = up.admin().run(&["token", "create", "wall"]);
+    let anna = succeed(&up.admin(), &["token", "create", "anna", "--role", "operator:shop"]);
 
     assert!(read.err.contains("for wall (viewer)"), "{read:?}");
     wait_for("anna's change", || (apply(&anna, "shop").code == 0).then_some(()));

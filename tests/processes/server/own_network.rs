@@ -197,7 +197,7 @@ fn lost_link_excuses_only_the_runs_that_leave_the_host() {
         host.assert_missed(&["remote", "named", "router", "resolver"]);
         host.assert_counted("good", &["own", "loopback"]);
         host.assert_counted("bad", &["dead-loopback"]);
-        let alerts = host.up.admin().run(&["alert", "history"]).out;
+        let alerts = host.up.admin().run(&["get", "episodes"]).out;
         assert!(!alerts.contains("sick"), "{alerts}");
         sh("ip link set eth0 up; ip route add default via 10.9.0.1");
         host.wait_for_more("/good", &["remote", "named"]);

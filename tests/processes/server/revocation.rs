@@ -15,8 +15,8 @@ struct Token {
     secret: String,
 }
 
-fn create(up: &Up, flag: &str, holder: &str) -> Token {
-    let created = up.admin().json(&["ca", "token", flag, holder]).expect("a token");
+fn create(up: &Up, command: &str) -> Token {
+    let created = up.admin().json(&Vec::from_iter(command.split(' '))).expect("a token");
     let [id, text] = ["id", "token"].map(|key| created[key].as_str().expect(key).to_owned());
     let secret = text.split('.').nth(1).expect("a secret").to_owned();
     Token { id, text, secret }
@@ -45,9 +45,9 @@ fn assert_not_stored(up: &Up, token: &Token) {
     assert!(!contains(up.dir.path(), &token.secret), "a file has the secret of {}", token.id);
 }
 
-/// Sends the text unchanged, as the command does up to 0.5.0. Returns the kind, or the error.
+/// Sends the text unchanged, as another gRPC client can. Returns the kind, or the error.
 #[tokio::main(flavor = "current_thread")]
-async fn revoke_as_older_client(up: &Up, what: &str, kind: &str) -> String {
+async fn revoke_by_rpc(up: &Up, what: &str, kind: &str) -> String {
     probity_rpc::crypto::install();
     let request = RevokeRequest {
         what: what.to_owned(),
@@ -67,21 +67,24 @@ async fn revoke_as_older_client(up: &Up, what: &str, kind: &str) -> String {
 fn pasted_token_of_each_kind_is_revoked_and_not_stored() {
     let up = Up::new();
     let _server = up.start(&["--login"]);
-    for (flag, holder) in
-        [("--login", "anna=admin"), ("--read", "wall"), ("--annotate", "ci"), ("--prober", "edge")]
-    {
-        let token = create(&up, flag, holder);
+    for command in [
+        "token create anna --role admin",
+        "token create wall",
+        "token create ci --role annotator",
+        "ca token --prober edge",
+    ] {
+        let token = create(&up, command);
 
         let said = succeed(&up.admin(), &["ca", "revoke", &token.text, "--reason", &token.text]);
 
         assert_eq!(said, format!("token {} is revoked", token.id));
-        assert!(is_revoked(&up, &token), "{flag}");
+        assert!(is_revoked(&up, &token), "{command}");
         assert_not_stored(&up, &token);
     }
 }
 
 #[test]
-fn server_revokes_the_token_that_an_older_client_sends() {
+fn server_revokes_the_token_that_a_client_sends_whole() {
     let up = Up::new();
     let _server = up.start(&["--login"]);
     for (form, kind) in [
@@ -91,10 +94,10 @@ fn server_revokes_the_token_that_an_older_client_sends() {
         ("probity-read-t-00000000.<secret>", ""),
         ("<secret>", ""),
     ] {
-        let token = create(&up, "--read", "wall");
+        let token = create(&up, "token create wall");
         let what = form.replace("<id>", &token.id).replace("<secret>", &token.secret);
 
-        assert_eq!(revoke_as_older_client(&up, &what, kind), "token", "{form}");
+        assert_eq!(revoke_by_rpc(&up, &what, kind), "token", "{form}");
 
         assert!(is_revoked(&up, &token), "{form}");
         assert_not_stored(&up, &token);
@@ -105,13 +108,13 @@ fn server_revokes_the_token_that_an_older_client_sends() {
 fn unknown_or_ambiguous_token_is_an_error_and_not_stored() {
     let up = Up::new();
     let _server = up.start(&["--login"]);
-    let token = create(&up, "--read", "wall");
+    let token = create(&up, "token create wall");
     let unknown = format!("probity-read-t-00000000.{}x", token.secret);
     for what in [format!("{} {unknown}", token.text), unknown] {
         let said = up.admin().run(&["ca", "revoke", &what]);
 
         assert_eq!(said.code, 1, "{said:?}");
-        for error in [said.err, revoke_as_older_client(&up, &what, "invitation")] {
+        for error in [said.err, revoke_by_rpc(&up, &what, "invitation")] {
             assert!(error.contains("nothing was revoked"), "{error}");
             assert!(!error.contains(&token.secret), "{error}");
         }
@@ -124,8 +127,8 @@ fn revocation_warns_about_unknown_names_and_remaining_access() {
     let up = Up::new();
     let _server = up.start(&["--login"]);
     let admin = up.admin();
-    let wall = create(&up, "--read", "wall");
-    let used = create(&up, "--client", "otto=viewer");
+    let wall = create(&up, "token create wall");
+    let used = create(&up, "ca token --client otto=viewer");
     up.write("token", &used.text);
     succeed(&admin, &["ca", "enrol", "--token-file", &up.text("token"), "--dir", &up.text("otto")]);
 
@@ -150,7 +153,7 @@ fn revocation_warns_about_unknown_names_and_remaining_access() {
 fn mistyped_secret_is_an_error_and_not_stored() {
     let up = Up::new();
     let _server = up.start(&["--login"]);
-    let Token { text, secret, .. } = create(&up, "--read", "wall");
+    let Token { text, secret, .. } = create(&up, "token create wall");
     for what in
         [secret[..42].to_owned(), text.to_uppercase(), secret.to_uppercase(), secret.to_lowercase()]
     {
@@ -158,7 +161,7 @@ fn mistyped_secret_is_an_error_and_not_stored() {
         succeed(&up.admin(), &["ca", "revoke", "otto", &format!("--reason={what}")]);
 
         assert_eq!(said.code, 1, "{said:?}");
-        for error in [said.err, revoke_as_older_client(&up, &what, "")] {
+        for error in [said.err, revoke_by_rpc(&up, &what, "")] {
             assert!(error.contains("nothing was revoked"), "{error}");
         }
         assert!(!contains(up.dir.path(), &what), "{what}");
@@ -170,7 +173,7 @@ fn name_in_the_shape_of_a_secret_can_be_revoked() {
     let up = Up::new();
     let _server = up.start(&["--login"]);
     let known = "Prod-EU-West-Frankfurt-Host-20240101";
-    create(&up, "--prober", known);
+    create(&up, &format!("ca token --prober {known}"));
 
     succeed(&up.admin(), &["ca", "revoke", known]);
     succeed(&up.admin(), &["ca", "revoke", "--name", &format!("{known}-b")]);
@@ -181,12 +184,12 @@ fn token_is_revoked_in_each_printed_form() {
     let up = Up::new();
     let _server = up.start(&["--login"]);
     for form in ["Token/<id>", "token/<id>", "token <id>", "<id>.[redacted]"] {
-        let tokens = ["a", "b", "c"].map(|holder| create(&up, "--read", holder));
+        let tokens = ["a", "b", "c"].map(|holder| create(&up, &format!("token create {holder}")));
         let [a, b, c] = tokens.each_ref().map(|token| form.replace("<id>", &token.id));
 
         let said = succeed(&up.admin(), &["ca", "revoke", &a]);
         succeed(&up.admin(), &["token", "revoke", &b]);
-        revoke_as_older_client(&up, &c, "");
+        revoke_by_rpc(&up, &c, "");
 
         assert_eq!(said, format!("token {} is revoked", tokens[0].id));
         assert_eq!(tokens.each_ref().map(|token| is_revoked(&up, token)), [true; 3], "{form}");
@@ -200,7 +203,7 @@ fn certificate_is_revoked_in_each_printed_form() {
     let forms = ["serial=<HEX>", "certificate <hex> by way of c2", "Certificate/<name>"];
     for (i, form) in forms.into_iter().enumerate() {
         let name = format!("user-{i}");
-        up.write("token", &create(&up, "--client", &format!("{name}=viewer")).text);
+        up.write("token", &create(&up, &format!("ca token --client {name}=viewer")).text);
         let enrol = ["ca", "enrol", "--token-file", &up.text("token"), "--dir", &up.text(&name)];
         succeed(&up.admin(), &enrol);
         let user = Client { tls_dir: Some(up.path(&name)), ..up.admin() };

@@ -77,11 +77,11 @@ impl System {
     fn act(&self) {
         let actions: [&[&str]; 7] = [
             &["drill", "web", "--quick", "--detach"],
-            &["alert", "ack", "broken/down", "--reason", "on it"],
-            &["alert", "silence", "broken/down", "--reason", "known"],
+            &["ack", "broken/down", "--reason", "on it"],
+            &["silence", "broken/down", "--reason", "known"],
             &["annotate", "v2", "--for=probe/web", "--url=https://example.com", "--rollback=undo"],
             &["ca", "token", "--coordinator", "c2=127.0.0.1", "--lifetime", "1d"],
-            &["ca", "token", "--read", "wall"],
+            &["token", "create", "wall"],
             &["ca", "revoke", "eve", "--reason", "left"],
         ];
         for action in actions {

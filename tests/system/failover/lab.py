@@ -129,5 +129,5 @@ def run_game_day(database, can_write):
     done = probity(f"gameday run {database}-failover --yes")
     is_over.set()
     print(done.stdout, done.stderr, f"the client was down for {sum(failed):.1f} s\n", flush=True)
-    days = [day["status"] for day in json.loads(must("gameday list -o json"))["items"]]
+    days = [day["status"] for day in json.loads(must("get gamedays -o json"))["items"]]
     return done.returncode, max(days, key=lambda day: day["startedAt"]), sum(failed)

@@ -41,8 +41,6 @@ pub(crate) enum GameDayCommand {
         /// Name of the scenario, or observe-PROBE
         scenario: String,
     },
-    /// List game days, latest first
-    List,
     /// Show the report of a game day, also with -o junit or -o markdown
     Report {
         /// Name, such as shop-outage-1
