@@ -21,7 +21,7 @@ pub(crate) fn optional(value: &Option<impl Display>) -> String {
 
 /// The zone of a prober. `pool` is the zone in which it votes, if that is not its `label`.
 pub(crate) fn zone(label: &Option<String>, pool: &Option<String>) -> String {
-    optional(if pool.is_some() && super::output::shows_voting_zones() { pool } else { label })
+    optional(if pool.is_some() { pool } else { label })
 }
 
 /// The cell of a list.

@@ -14,12 +14,6 @@ use tokio_util::sync::CancellationToken;
 
 use crate::args::Format;
 
-/// Whether tables show the probers of `up` as one zone. Scripts get their three labels, on which
-/// those written for earlier releases may rely.
-pub(crate) fn shows_voting_zones() -> bool {
-    std::io::stdout().is_terminal()
-}
-
 /// Whether the output can have colours.
 pub(crate) fn coloured() -> bool {
     std::io::stdout().is_terminal()

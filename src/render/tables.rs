@@ -4,8 +4,7 @@
 
 use probity_api::{
     Alert, AlertState, Annotation, Audit, Episode, Event, Fault, GameDay, Incident, Maintenance,
-    MaintenanceProbing, Member, Object, Outcome, Probe, Prober, Revocation, Silence, Slo, Token,
-    Undelivered,
+    Member, Object, Outcome, Probe, Prober, Revocation, Silence, Slo, Token, Undelivered,
 };
 use probity_proto::ResourceKind;
 use probity_proto::v1::Reason;
@@ -175,12 +174,11 @@ const PROBES: Layout<Probe> = Layout {
         ("PROBE", name),
         ("KIND", |p| cell(&p.status.kind)),
         ("TARGET", |p| cell(&p.status.target)),
-        ("VERDICT", |p| verdict(&p.status)),
+        ("STATUS", |p| cell(p.status.health().state.label())),
         ("GOOD", |p| cell(p.status.runs.good)),
         ("BAD", |p| cell(p.status.runs.bad)),
         ("MISSED", |p| cell(p.status.runs.missed.values().sum::<u64>())),
         ("LAST", |p| last_run(&p.status)),
-        ("STATUS", |p| cell(p.status.health().state.label())),
     ],
     wide: &[
         ("SINCE", |p| age(p.status.since)),
@@ -368,12 +366,6 @@ const REVOCATIONS: Layout<Revocation> = Layout::of(&[
     ("REASON", |r| optional(&r.status.reason)),
 ]);
 
-/// The verdict of a probe, or `paused` if a maintenance has paused the probe.
-pub(crate) fn verdict(probe: &Probe) -> String {
-    let is_paused = probe.maintenance.iter().any(|m| m.probing == MaintenanceProbing::Pause);
-    if is_paused { "paused".to_owned() } else { cell(&probe.verdict) }
-}
-
 /// The duration of the last run if that run was good. Otherwise, the reason why the run was not
 /// good.
 fn last_run(probe: &Probe) -> String {
@@ -403,7 +395,7 @@ fn active_rules(slo: &Slo) -> String {
 
 #[cfg(test)]
 mod tests {
-    use probity_api::{Metadata, Runs, Verdict};
+    use probity_api::{Health, HealthState, Metadata, Runs};
 
     use super::*;
 
@@ -422,7 +414,7 @@ mod tests {
         let probes = [probe(Probe {
             kind: "http".to_owned(),
             target: "h".to_owned(),
-            verdict: Verdict::Up,
+            health: Health::of(HealthState::Up),
             last_reason: Some(Outcome::GOOD),
             last_duration_seconds: Some(0.002),
             runs: Runs {
@@ -434,14 +426,14 @@ mod tests {
             ..Probe::default()
         })];
         let table = [
-            "PROBE  KIND  TARGET  VERDICT  GOOD  BAD  MISSED  LAST    STATUS",
-            "web    http  h       up       3     0    1       2.0 ms  Up",
+            "PROBE  KIND  TARGET  STATUS  GOOD  BAD  MISSED  LAST",
+            "web    http  h       Up      3     0    1       2.0 ms",
         ];
         assert_eq!(PROBES.lines(&probes, Extras::default()), table.map(Line::from));
         let wide = [
-            "NAMESPACE  PROBE  KIND  TARGET  VERDICT  GOOD  BAD  MISSED  LAST    STATUS  SINCE  \
+            "NAMESPACE  PROBE  KIND  TARGET  STATUS  GOOD  BAD  MISSED  LAST    SINCE  \
              MISSED BECAUSE  PROBERS  LABELS",
-            "shop       web    http  h       up       3     0    1       2.0 ms  Up      -      \
+            "shop       web    http  h       Up      3     0    1       2.0 ms  -      \
              prober_off=1    3        team=a",
         ];
         let extras = Extras { namespace: true, wide: true };

@@ -10,7 +10,7 @@ use crate::client::api::{Api, encode, print_answer};
 use crate::client::kind::Kind;
 use crate::client::lookup;
 use crate::render::cells::{cell, date_time, duration, optional, seconds};
-use crate::render::output::{Line, Table, shows_voting_zones};
+use crate::render::output::{Line, Table};
 
 /// How many characters a sparkline has without `--step`.
 const COLUMNS: u64 = 48;
@@ -35,8 +35,7 @@ fn lines(name: &str, history: &History) -> Vec<Line> {
     let mut runs = Table::new(&["ZONE", "SHARE OF BAD RUNS", "UPTIME", "BAD", "MISSED"]);
     let mut latency = Table::new(&["ZONE", "P95 OF GOOD RUNS", "LOWEST", "HIGHEST"]);
     runs.row(runs_row("all".to_owned(), &history.total));
-    let is_pooled = shows_voting_zones() && !history.pools.is_empty();
-    for series in if is_pooled { &history.pools } else { &history.zones } {
+    for series in if history.pools.is_empty() { &history.zones } else { &history.pools } {
         runs.row(runs_row(cell(&series.zone), series));
         latency.row(latency_row(series));
     }

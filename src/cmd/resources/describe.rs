@@ -1,7 +1,6 @@
 //! `describe` shows everything about one object to a person. `-o yaml` and `-o json` print the
 //! format of the read API.
 
-use std::io::IsTerminal;
 use std::process::ExitCode;
 
 use probity_api::why::AlertStep;
@@ -66,15 +65,7 @@ pub(crate) async fn describe(api: &mut Api, args: NameArgs, format: Format) -> O
     }
     let value = lookup::read(api, &name).await?;
     let lines = if is_for_people { description(api, &name, &value).await? } else { None };
-    // Scripts for 0.5.0 parse the output for these kinds as YAML.
-    let stays_yaml = matches!(name.kind, Kind::Alert | Kind::Episode | Kind::Incident)
-        && !std::io::stdout().is_terminal();
     match lines {
-        Some(lines) if stays_yaml => {
-            let comments = lines.into_iter().map(|line| Line::from("# ").then(line).trimmed());
-            print_lines(&Vec::from_iter(comments));
-            print_yaml(&value);
-        }
         Some(lines) => print_lines(&lines),
         None if format == Format::Json => print_json(&value),
         None => print_yaml(&value),

@@ -82,7 +82,8 @@ pub(super) async fn print(api: &mut Api, hints: &CommandHints, is_demo: bool, st
     let Ok(answer) = api.read(PROBES).await else { return };
     let probes: List<Probe> = parse(&answer).unwrap_or_default();
     if probes.items.len() > ROWS_MAX {
-        print_lines(&summary("probes", &probes.items, tables::verdict, probe_problem));
+        let state = |probe: &Probe| probe.health.state.to_string();
+        print_lines(&summary("probes", &probes.items, state, probe_problem));
     } else {
         print_lines(&get::table(Kind::PROBE, &answer).unwrap_or_default());
     }

@@ -181,12 +181,11 @@ fn get(address: SocketAddr, path: &str) -> String {
     body.to_owned()
 }
 
-/// Puts the name of its column before each cell of a table. The events and the YAML at the end of
-/// `describe` are left out: events quote the past, and the YAML is that of the API.
+/// Puts the name of its column before each cell of a table. The events at the end of `describe` are
+/// left out, because they quote the past.
 fn with_columns(output: &str) -> String {
     let (mut text, mut columns) = (String::new(), Vec::new());
-    let lines = output.lines().take_while(|l| !l.starts_with("EVENT") && !l.starts_with("apiV"));
-    for line in lines.map(|line| line.trim_start_matches('#')) {
+    for line in output.lines().take_while(|line| !line.starts_with("EVENT")) {
         let cells = Vec::from_iter(line.split("  ").map(str::trim).filter(|cell| !cell.is_empty()));
         if cells.len() != columns.len() {
             columns.clear();

@@ -121,9 +121,8 @@ fn describe_and_run_quote_the_response() {
                 assert!(text.contains(part), "{part}: {text}");
             }
         }
-        let piped = succeed(client, "describe alert web/down");
-        let first = piped.lines().find(|line| !line.starts_with('#'));
-        assert_eq!(first, succeed(client, "get alert web/down -o yaml").lines().next());
+        let alert = succeed(client, "describe alert web/down");
+        assert!(!alert.contains("apiVersion") && !alert.starts_with('#'), "{alert}");
         let trial = expect_code(client, "run web", 1);
         assert!(trial.contains("database pool exhausted"), "{trial}");
     });

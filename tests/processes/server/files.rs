@@ -72,7 +72,7 @@ fn many_probes_and_slos_are_counted_on_the_first_screen() {
     for part in ["23 probes: ", "2 probes, such as bad-1: connect", "21 SLOs: "] {
         assert!(screen.contains(part), "{part:?} is not in {screen}");
     }
-    assert!(!screen.contains("VERDICT"), "{screen}");
+    assert!(!screen.contains("MISSED"), "{screen}");
 }
 
 #[test]
