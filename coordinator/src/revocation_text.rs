@@ -1,9 +1,10 @@
 //! Reads the argument of a revocation in the forms that Probity and openssl print, such as
 //! `Token/ID` in the audit log, or `serial=HEX`.
 //!
-//! The core would revoke such a text as an unknown name, and the credential would stay valid. The
-//! command uses this module for older servers, and the leader for older commands. The names of
-//! another authority can have spaces, so a label before a space counts only before digits.
+//! The core would revoke such a text as an unknown name, and the credential would stay valid. So
+//! the leader reads each request with this module, and the command uses it to find the token that
+//! it reports on. The names of another authority can have spaces, so a label before a space counts
+//! only before digits.
 
 use probity_core::token_text::{REDACTED, find_quoted_id};
 

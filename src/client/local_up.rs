@@ -47,17 +47,13 @@ impl LocalUp {
 pub(crate) struct LocalFiles {
     pub(crate) paths: Vec<PathBuf>,
     pub(crate) secrets_dir: PathBuf,
-    /// The zone of its probers. The demo has several, and release 0.5.0 names none.
-    #[serde(default)]
+    /// The zone of its probers. The demo has several.
     pub(crate) zone: Option<String>,
-    /// Release 0.5.0 names none, and reads no requests of `add`.
-    #[serde(default)]
-    pub(crate) data_dir: Option<PathBuf>,
+    /// Where `add` leaves its requests.
+    pub(crate) data_dir: PathBuf,
     /// Whether the only path is the default folder, which may also have files of other tools.
-    #[serde(default)]
     pub(crate) is_default: bool,
     /// The values of `--set`.
-    #[serde(default)]
     pub(crate) parameters: BTreeMap<String, String>,
 }
 

@@ -42,8 +42,7 @@ fn time(mode: &DrilledMode, after: Option<f64>) -> String {
 
 fn paged(mode: &DrilledMode) -> String {
     match (&mode.outcome, mode.paged_seconds) {
-        // An older coordinator only says when the alert fires.
-        (DrillOutcome::Paged, paged) => time(mode, paged.or(mode.fired_seconds)),
+        (DrillOutcome::Paged, paged) => time(mode, paged),
         (DrillOutcome::Gap, _) if mode.sometimes => "sometimes".to_owned(),
         (DrillOutcome::Gap, Some(_)) => "late".to_owned(),
         _ if !mode.still_told.is_empty() => "partly".to_owned(),

@@ -143,28 +143,23 @@ const DOCUMENTS: Layout<Option<IgnoredAny>> = Layout::of(&[
     ("AGE", |d| age(d.metadata.created_at)),
 ]);
 
-/// A coordinator of an earlier release sends no status.
-const SCENARIOS: Layout<Option<probity_api::Scenario>> = Layout {
+const SCENARIOS: Layout<probity_api::Scenario> = Layout {
     columns: &[
         ("NAME", name),
         ("GENERATION", |s| optional(&s.metadata.generation)),
         ("AGE", |s| age(s.metadata.created_at)),
-        ("NEXT (UTC)", |s| date_time(s.status.as_ref().and_then(|status| status.next_at))),
+        ("NEXT (UTC)", |s| date_time(s.status.next_at)),
         ("LAST ATTEMPT", |s| {
-            let status = s.status.iter();
-            let attempt = status
-                .clone()
-                .filter_map(|status| status.attempts.last())
-                .map(|a| (a.at, a.message.clone()));
-            let ended = status.flat_map(|status| &status.last_result);
+            let attempt = s.status.attempts.last().map(|a| (a.at, a.message.clone()));
+            let ended = s.status.last_result.as_ref();
             let ended = ended
                 .map(|day| (day.ended_at, format!("{} {}", day.game_day, optional(&day.result))));
-            optional(&attempt.chain(ended).max().map(|(at, what)| format!("{}, {what}", ago(at))))
+            optional(&attempt.max(ended).map(|(at, what)| format!("{}, {what}", ago(at))))
         }),
     ],
     wide: &[],
     hint: |s| {
-        let number = s.status.as_ref()?.request.as_ref()?.number;
+        let number = s.status.request.as_ref()?.number;
         Some(approval_request::advice(&s.metadata.namespace, &s.metadata.name, number))
     },
 };
@@ -174,7 +169,7 @@ const PROBES: Layout<Probe> = Layout {
         ("PROBE", name),
         ("KIND", |p| cell(&p.status.kind)),
         ("TARGET", |p| cell(&p.status.target)),
-        ("STATUS", |p| cell(p.status.health().state.label())),
+        ("STATUS", |p| cell(p.status.health.state.label())),
         ("GOOD", |p| cell(p.status.runs.good)),
         ("BAD", |p| cell(p.status.runs.bad)),
         ("MISSED", |p| cell(p.status.runs.missed.values().sum::<u64>())),

@@ -63,8 +63,6 @@ fn with_default(document: Node, name: &str, value: &str) -> Node {
 pub struct ParameterUse {
     /// The names that were replaced.
     pub names: BTreeSet<String>,
-    /// Whether one was replaced outside the `spec` of a probe, which release 0.5.0 does not do.
-    pub is_beyond_probes: bool,
     /// The warning about the first reference that stays as text.
     pub first_unfilled: Option<Problem>,
 }
@@ -106,7 +104,6 @@ pub(crate) struct Parameters<'v> {
     pub(crate) used: ParameterUse,
     /// Whether the caller can do without a `spec` that lacks values.
     pub(crate) needs_only_names: bool,
-    replaced: usize,
     added_bytes: usize,
 }
 
@@ -131,10 +128,7 @@ impl<'v> Parameters<'v> {
             declared: value_at(&document, "spec.parameters"),
             needs_values: false,
         };
-        let before = self.replaced;
-        let filled = self.fill_node(&At { path: String::new(), node: &document }, scope, errors);
-        self.used.is_beyond_probes |= self.replaced > before;
-        filled
+        self.fill_node(&At { path: String::new(), node: &document }, scope, errors)
     }
 
     /// Whether a `spec` stays unread, because it cannot be validated without additional values.
@@ -261,7 +255,6 @@ impl<'v> Parameters<'v> {
             at.reject(errors, message, "use fewer references, or shorter values");
             return None;
         }
-        self.replaced += 1;
         self.used.names.insert(name.to_owned());
         Some(())
     }

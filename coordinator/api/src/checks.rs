@@ -144,7 +144,7 @@ impl ProbeSum {
         wire::Probe {
             kind,
             target,
-            health: Some(self.health.finish()),
+            health: self.health.finish(),
             verdict: verdict(self.worst.map_or(Verdict::Unknown, |(worst, _)| worst)),
             since: self.worst.and_then(|(_, since)| time(since)),
             outage: self.story.outage().map(evidence::outage),
@@ -251,7 +251,7 @@ pub(crate) fn check(
     wire::Check {
         check: c.check.clone(),
         target,
-        health: Some(health),
+        health,
         verdict: verdict(c.verdict()),
         since: time(c.verdict_since_us),
         outage: outage_of(state, c).map(evidence::outage),

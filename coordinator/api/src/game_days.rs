@@ -128,8 +128,7 @@ fn with_present_roles(
     shown
 }
 
-/// The JSON of a plan, for `gameday plan`. Unlike in a game day's status, a step without an object
-/// has `"object": null` here (rule R16).
+/// The JSON of a plan, for `gameday plan`.
 pub fn plan_json(state: &State, of: &GameDayPlan, candidates: &[Vec<Candidate>]) -> String {
     let cost = |cost: gameday::preview::Cost| wire::PlannedCost {
         slo: cost.slo,
@@ -150,12 +149,7 @@ pub fn plan_json(state: &State, of: &GameDayPlan, candidates: &[Vec<Candidate>])
         costs: gameday::preview::costs(state, of).into_iter().map(cost).collect(),
         ..with_present_roles(state, of, candidates)
     };
-    let mut json = serde_json::to_value(previewed).unwrap_or_default();
-    for step in json["steps"].as_array_mut().into_iter().flatten().filter_map(Value::as_object_mut)
-    {
-        step.entry("object").or_insert(Value::Null);
-    }
-    json.to_string()
+    serde_json::to_value(previewed).unwrap_or_default().to_string()
 }
 
 fn fault_status(f: &FaultRecord) -> wire::Fault {

@@ -25,7 +25,7 @@ pub(crate) async fn answer(
     let body = Overview {
         total: wall.total,
         down: wall.down,
-        states: Some(wall.states.iter().map(|(state, n)| (state.to_string(), *n)).collect()),
+        states: wall.states.iter().map(|(state, n)| (state.to_string(), *n)).collect(),
         troubled: affected.collect(),
         troubled_more: wall.affected_more,
         groups: groups.collect(),

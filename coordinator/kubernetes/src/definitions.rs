@@ -119,7 +119,7 @@ fn age() -> Value {
     json!({"name": "Age", "type": "date", "jsonPath": ".metadata.creationTimestamp"})
 }
 
-/// Later columns stand behind those of release 0.2.0, on whose places scripts may rely.
+/// The columns of `kubectl get`. Those with a message appear only with `-o wide`.
 fn columns(kind: ResourceKind) -> Vec<Value> {
     let of = |name, condition, key| {
         let path = format!(r#".status.conditions[?(@.type=="{condition}")].{key}"#);

@@ -105,7 +105,7 @@ pub(crate) struct Stored {
     pub(crate) content: Content,
     pub(crate) updated_at: Option<Timestamp>,
     pub(crate) health: Health,
-    /// Absent for kinds that notify nobody, and under a leader of release 0.2.0.
+    /// Absent for kinds that notify nobody.
     pub(crate) diagnosis: Option<Diagnosis>,
 }
 

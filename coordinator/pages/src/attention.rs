@@ -249,7 +249,7 @@ pub(crate) fn pause(probe: &Probe) -> Option<&RunningMaintenance> {
 
 /// The state of a probe with a target that is down, for a title.
 pub(crate) fn down_word(probe: &Probe) -> &'static str {
-    let is_partial = probe.health().target_count.is_some_and(|down| down < probe.check_count);
+    let is_partial = probe.health.target_count.is_some_and(|down| down < probe.check_count);
     if is_partial { "partly down" } else { "down" }
 }
 
@@ -258,7 +258,7 @@ pub(crate) fn down_word(probe: &Probe) -> &'static str {
 pub(crate) fn outage(probe: &Object<Probe>, now: Now<'_>) -> String {
     let Object { metadata, status, .. } = probe;
     let name = text(metadata.shown_name());
-    let health = status.health();
+    let health = &status.health;
     let began = health.since.unwrap_or_default();
     let since = match &health.outage {
         Some(_) if is_job(status) => {
@@ -348,7 +348,7 @@ mod tests {
                 unknown_zones: named("unknown"),
                 ..Health::of(HealthState::Down)
             };
-            let status = Probe { health: Some(health), check_count: 1, ..Probe::default() };
+            let status = Probe { health, check_count: 1, ..Probe::default() };
             let metadata = Metadata { name: "checkout".to_owned(), ..Metadata::default() };
             Object { metadata, status, ..Object::default() }
         };
@@ -367,7 +367,7 @@ mod tests {
         }
         let mut many = probe(&[("fra", "down"), ("ams", "down")]);
         many.status.check_count = 10;
-        many.status.health.as_mut().expect("a status").target_count = Some(1);
+        many.status.health.target_count = Some(1);
         let sentence = outage(&many, now).replace('\u{a0}', " ");
         assert_eq!(sentence, "1 of 10 targets of checkout are down, the first for 8 min.");
     }

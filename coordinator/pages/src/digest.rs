@@ -86,8 +86,8 @@ fn not_paging(found: &Findings<'_>, now: Now<'_>) -> Rows {
         found.probes.iter().chain(&found.harmless)
     {
         let name = format!("{namespace}/{name}");
-        let health = status.health();
-        let age = state_age(&health, now).unwrap_or_else(|| "-".to_owned());
+        let health = &status.health;
+        let age = state_age(health, now).unwrap_or_else(|| "-".to_owned());
         rows.push(vec![name, health.state.to_string(), age, what(status, now)]);
     }
     for ticket in found.other_tickets() {

@@ -10,7 +10,7 @@ use crate::words::{optional, text};
 
 /// Returns the probers of the worst target.
 pub(crate) fn failing_check(checks: &[Check]) -> &[Voter] {
-    checks.iter().min_by_key(|check| check.health().state).map_or(&[], |check| &check.probers)
+    checks.iter().min_by_key(|check| &check.health.state).map_or(&[], |check| &check.probers)
 }
 
 /// Whether the error of the newest bad run explains why a probe is degraded.
@@ -29,10 +29,10 @@ pub(crate) fn what(probe: &Probe, now: Now<'_>) -> String {
     if let Some(why) = &probe.nobody {
         return format!("no prober runs it: {}", text(why));
     }
-    let health = probe.health();
+    let health = &probe.health;
     let fails = match health.observed() {
         HealthState::Recovering => return recovery(&health, now),
-        HealthState::Degraded if !has_error(&health) => return text(&health.degradation()),
+        HealthState::Degraded if !has_error(health) => return text(&health.degradation()),
         HealthState::Down | HealthState::Degraded => true,
         HealthState::NoData
         | HealthState::Maintenance

@@ -60,7 +60,7 @@ impl Overview {
 
     /// The first probes with this status.
     pub(crate) fn with_state(&self, state: &HealthState) -> Vec<&Object<Probe>> {
-        self.affected.iter().filter(|probe| probe.status.health().state == *state).collect()
+        self.affected.iter().filter(|probe| probe.status.health.state == *state).collect()
     }
 }
 
@@ -202,15 +202,13 @@ impl<'a> Firing<'a> {
                 Condition::Failing
             }
             Some(OutageState::Recovered | OutageState::Ended) => Condition::Recovered,
-            // An older coordinator sends neither an outage nor an explanation.
-            None if status.explanation.is_none() && self.is_down() => Condition::Failing,
             None => Condition::Other,
         }
     }
 
     /// Whether the alert's probe is down now. Runs can also fail too rarely for that, or be slow.
     pub(crate) fn is_down(&self) -> bool {
-        self.probe.is_some_and(|probe| *probe.status.health().observed() == HealthState::Down)
+        self.probe.is_some_and(|probe| *probe.status.health.observed() == HealthState::Down)
     }
 
     /// For how long the problem has lasted.
@@ -238,7 +236,7 @@ impl<'a> Firing<'a> {
         }
         let subject = self.shown_name();
         let after = self.outage.and_then(|outage| aftermath(&subject, outage, now));
-        let health = self.probe.map(|probe| probe.status.health()).unwrap_or_default();
+        let health = self.probe.map(|probe| probe.status.health.clone()).unwrap_or_default();
         if after.is_none() && self.condition() == Condition::Failing {
             // The summary of a slow or a burning alert has numbers that the status lacks.
             let is_of_verdict =
@@ -280,7 +278,7 @@ impl<'a> Firing<'a> {
 }
 
 /// Keeps the most pressing alert of each incident, and moves the others into it. The result is
-/// sorted by urgency. An older coordinator has no incidents, so its alerts are grouped by probe.
+/// sorted by urgency.
 fn by_incident(mut all: Vec<Firing<'_>>) -> Vec<Firing<'_>> {
     all.sort_by_key(|firing| {
         (
@@ -292,9 +290,7 @@ fn by_incident(mut all: Vec<Firing<'_>>) -> Vec<Firing<'_>> {
     });
     let (mut places, mut firsts) = (BTreeMap::new(), Vec::<Firing<'_>>::new());
     for firing in all {
-        let Object { metadata, status, .. } = firing.alert;
-        let key = status.incident.ok_or_else(|| (&metadata.namespace, firing.subject()));
-        let place = *places.entry(key).or_insert(firsts.len());
+        let place = *places.entry(firing.alert.status.incident).or_insert(firsts.len());
         match firsts.get_mut(place) {
             Some(first) => first.others.push(firing),
             None => firsts.push(firing),
@@ -351,14 +347,14 @@ impl<'a> Findings<'a> {
         let (problems, mut harmless): (Vec<_>, Vec<_>) = view
             .affected
             .iter()
-            .partition(|probe| probe.status.health().state <= HealthState::NoData);
+            .partition(|probe| probe.status.health.state <= HealthState::NoData);
         let unread = view.failing() + view.table.count(&HealthState::NoData);
         let unread = unread.saturating_sub(problems.len());
         let has_page = |probe| urgent.iter().any(|firing| firing.is_about(probe));
         harmless.retain(|probe| !has_page(*probe));
         // After an edit, the runs can recover before the probe has a verdict again.
         let is_edited =
-            |probe: &Object<Probe>| probe.status.health().reason == Some(HealthReason::Edited);
+            |probe: &Object<Probe>| probe.status.health.reason == Some(HealthReason::Edited);
         let mut probes = problems;
         probes.retain(|probe| !(is_paged(*probe) || is_edited(probe) && has_page(*probe)));
         let paging = paged().filter(|f| f.probe.is_none() && f.condition() != Condition::Other);

@@ -148,7 +148,7 @@ fn other_failures(view: &Overview, named: &Firing<'_>) -> String {
     let is_counted = named
         .probe
         .map_or(!named.lacks_probe() && named.condition() == Condition::Failing, |probe| {
-            probe.status.health().state <= HealthState::Degraded
+            probe.status.health.state <= HealthState::Degraded
         });
     more_failing(view.failing().saturating_sub(usize::from(is_counted)))
 }
@@ -236,7 +236,7 @@ fn describe_worst(now: Now<'_>, view: &Overview, worst: &HealthState) -> Banner 
     let who = names_of(&shown_names(&probes), count);
     let verb = if count == 1 { "is" } else { "are" };
     let only = probes.first().filter(|_| count == 1);
-    let health = only.map(|probe| probe.status.health()).unwrap_or_default();
+    let health = only.map(|probe| probe.status.health.clone()).unwrap_or_default();
     let title = format!("{who} {verb} {worst}");
     match worst {
         HealthState::Down => {
@@ -348,11 +348,6 @@ fn more(site: &Site, view: &Overview, found: &Findings<'_>) -> Markup {
 /// Problems of the cluster that no other part of the page shows, such as a receiver without its
 /// secret.
 pub(crate) fn remarks<'a>(site: &'a Site, view: &Overview) -> Vec<&'a str> {
-    let Status { problems, degraded, .. } = &site.status;
-    if problems.is_empty() {
-        // `probity top` can read from an older coordinator, which sends only the sentences.
-        return degraded.iter().map(String::as_str).collect();
-    }
     let names = |name: &Option<String>, of: &Metadata| {
         name.as_ref().and_then(|name| name.split_once('/')) == Some((&of.namespace, &of.name))
     };
@@ -363,5 +358,6 @@ pub(crate) fn remarks<'a>(site: &'a Site, view: &Overview) -> Vec<&'a str> {
                     && (is_open(&alert.status) || alert.status.state != AlertState::Firing)
             })
     };
-    problems.iter().filter(|problem| !is_shown(problem)).map(|p| p.message.as_str()).collect()
+    let hidden = site.status.problems.iter().filter(|problem| !is_shown(problem));
+    hidden.map(|problem| problem.message.as_str()).collect()
 }

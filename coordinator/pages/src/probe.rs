@@ -145,7 +145,7 @@ pub fn probe(site: &Site, view: &ProbePage) -> String {
     }
     // No probers vote on a job.
     steps.evaluation.retain(|(topic, _)| *topic != Topic::Threshold || !is_job(probe));
-    let is_affected = probe.health().state <= HealthState::NoData || view.alert().is_some();
+    let is_affected = probe.health.state <= HealthState::NoData || view.alert().is_some();
     let gaps = if view.chosen.missing_files > 0 { &view.chosen } else { &view.hours };
     // Live updates match elements by position, so each optional part has a place of its own.
     let main = html! {
@@ -287,15 +287,14 @@ fn head(site: &Site, view: &ProbePage) -> Head {
     let probe = &view.probe.status;
     let name = printable(view.probe.metadata.shown_name()).into_owned();
     let alert = view.alert().map(Handling::of);
-    let health = probe.health();
+    let health = &probe.health;
     let mut tone = alert.as_ref().map_or(Tone::Fine, Handling::tone);
     if health.state <= HealthState::NoData {
         tone = tone.max(Tone::Finding);
     }
     let title = format!("{name}: {}", health.state.label());
     let mut head = Head::new(Section::Overview, tone, &title, name);
-    head.status =
-        html! { (badge(&health.state)) " " span { (status_detail(probe, &health, now)) } };
+    head.status = html! { (badge(&health.state)) " " span { (status_detail(probe, health, now)) } };
     head.more = html! {
         @if is_job(probe) { (job::schedule(probe, now)) } @else { (schedule(site, view)) }
         @if let (Some(why), None) = (&probe.nobody, pause(probe)) {

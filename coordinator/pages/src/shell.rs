@@ -129,13 +129,10 @@ pub(crate) fn game_day_path(day: &Metadata) -> String {
     format!("/gamedays/{}/{}", day.namespace, day.name)
 }
 
-/// Returns the URL path of the page of an alert's incident, if the alert has an episode. An older
-/// coordinator names no incident, so there `shop/checkout/fast#7` gives `/incidents/shop/7`.
+/// Returns the URL path of the page of an alert's incident, if the alert has an episode.
 pub(crate) fn incident_path(alert: &probity_api::Alert) -> Option<String> {
-    let (key, own) = alert.episode.as_ref()?.rsplit_once('#')?;
-    let number = alert.incident.map_or_else(|| own.to_owned(), |number| number.to_string());
-    let namespace = key.split('/').next()?;
-    Some(format!("/incidents/{namespace}/{number}"))
+    let (namespace, _) = alert.episode.as_ref()?.split_once('/')?;
+    Some(format!("/incidents/{namespace}/{}", alert.incident?))
 }
 
 /// The top of a page: one sentence that answers the page's main question, and its details.

@@ -79,9 +79,6 @@ const EDIT_METHODS: [&str; 14] = [
     "Operator/RemoveReceiver",
 ];
 
-/// The start of the version of the last release whose members reject sessions.
-const RELEASE_WITHOUT_SESSIONS: &str = "0.6.";
-
 /// Leaves an OpenID Connect user with at most two rights: to read data, and to add annotations such
 /// as deploy notes. Returns any other caller unchanged.
 ///
@@ -172,18 +169,14 @@ impl Authorizer {
     }
 
     /// Returns the credential that a browser stores for a user: a session, or the provider's token
-    /// if that is shorter, or if a member would reject a session.
-    pub(crate) async fn choose_credential(&self, user: Identity) -> Result<String, SessionError> {
+    /// if that is shorter.
+    pub(crate) fn choose_credential(&self, user: Identity) -> Result<String, SessionError> {
         let session = self.sign_session(&user).inspect_err(|error| {
             tracing::warn!(?error, "could not sign the session of a login");
         });
         let Some(token) = user.token else { return session };
-        let has_old_member = self.node.query(|state, _| {
-            state.members.iter().any(|m| m.software_version.starts_with(RELEASE_WITHOUT_SESSIONS))
-        });
-        let has_old_member = has_old_member.await.unwrap_or(true);
         match session {
-            Ok(session) if session.len() < token.len() && !has_old_member => Ok(session),
+            Ok(session) if session.len() < token.len() => Ok(session),
             Ok(_) | Err(_) => Ok(token),
         }
     }
@@ -192,7 +185,7 @@ impl Authorizer {
     pub(crate) async fn shorten_token(&self, token: &str) -> String {
         if let Some(openid) = &self.openid
             && let Some(user) = openid.identify(token, wall_s()).await
-            && let Ok(credential) = self.choose_credential(user).await
+            && let Ok(credential) = self.choose_credential(user)
         {
             return credential;
         }

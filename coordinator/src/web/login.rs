@@ -207,7 +207,7 @@ async fn finish(
             Err(format!("the identity provider rejected the login: {why}"))
         }
         Some(provider) => match provider.redeem(&attempt, &step.code, &shared.secrets).await {
-            Ok(user) => shared.gate.choose_credential(user).await.map_err(|why| why.to_string()),
+            Ok(user) => shared.gate.choose_credential(user).map_err(|why| why.to_string()),
             Err(why) => Err(why.to_string()),
         },
     };

@@ -163,7 +163,7 @@ fn content(schema: Schema) -> Value {
 }
 
 /// Removes what Rust's types allow, but no answer has. An optional field is left out rather than
-/// `null`, and defaults only serve to read the answers of older coordinators.
+/// `null`, and a default only tells a reader what an absent field means.
 fn tidy(schema: &mut Schema) {
     schema.remove("default");
     let required = schema.get("required").and_then(Value::as_array).cloned().unwrap_or_default();

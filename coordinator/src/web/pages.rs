@@ -151,7 +151,7 @@ page!(probe(
         zoom: asked.zoom(),
         ..ProbePage::default()
     };
-    if view.probe.status.health().state == HealthState::Recovering {
+    if view.probe.status.health.state == HealthState::Recovering {
         view.episodes = reader.shared_list(&format!("namespace={namespace}&limit=100")).await?;
     }
     view.slo_rules = read_slo_rules(&reader, &view).await;

@@ -82,19 +82,15 @@ words! {
 #[serde(rename_all = "camelCase")]
 pub struct Episode {
     /// `firing`, `cooling down` or `resolved`.
-    #[serde(default)]
     pub state: AlertState,
     /// The number of the episode. It also finds the episode's incident, and that incident's page.
-    #[serde(default)]
     pub number: u64,
     /// The same number for all episodes of one incident.
-    #[serde(default)]
     pub incident: u64,
     /// The id of the episode's trace.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trace_id: Option<String>,
     /// What the alert is about.
-    #[serde(default)]
     pub source: Source,
     /// The source as text. Despite the field's name, it can also be a probe, a prober or a member.
     pub slo: String,
@@ -131,7 +127,6 @@ pub struct Episode {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub explanation: Option<Explanation>,
     /// What happened to the episode, oldest first. At most 64 entries.
-    #[serde(default)]
     pub timeline: Vec<EpisodeEvent>,
     /// Present if a user has acknowledged the alert.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -58,7 +58,6 @@ pub struct ReviewRow {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub loss: Option<PageLoss>,
     /// Whether the loss is a warning, which does not fail the review.
-    #[serde(default)]
     pub only_warns: bool,
     /// The reason with which the probe accepts the loss, or `--accept`.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -37,13 +37,10 @@ pub struct Status {
     /// The numbers of alerts.
     pub alerts: AlertCounts,
     /// The first 20 firing alerts whose notifications are suppressed.
-    #[serde(default)]
     pub held_alerts: Vec<HeldAlert>,
     /// The silences and maintenance windows that suppress notifications now.
-    #[serde(default)]
     pub muted: Vec<Mute>,
     /// The numbers of notifications.
-    #[serde(default)]
     pub notifications: NotificationCounts,
     /// The game days.
     pub game_days: RunningGameDays,
@@ -84,7 +81,6 @@ pub struct Status {
     /// The problems that a user should look at, at most 20 of each kind. The wording can change.
     pub degraded: Vec<String>,
     /// The same problems as in `degraded`, each with the object that it is about.
-    #[serde(default)]
     pub problems: Vec<Problem>,
 }
 
@@ -176,14 +172,11 @@ pub struct CheckCounts {
     /// The checks without a verdict.
     pub unknown: usize,
     /// The checks that a maintenance window pauses.
-    #[serde(default)]
     pub paused: usize,
     /// The checks that are not down, but fail or are slow in some runs or zones. This includes
     /// zones that do not count. These checks count as `up` or `unknown` too.
-    #[serde(default)]
     pub partly_failing: usize,
     /// The checks whose probers are all silent or sick. They count as `unknown` too.
-    #[serde(default)]
     pub blind: usize,
     /// Present while checks are blind: since when.
     #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
@@ -197,15 +190,12 @@ pub struct AlertCounts {
     /// The firing alerts, including those that are acknowledged or held.
     pub firing: usize,
     /// The firing alerts that a user has acknowledged.
-    #[serde(default)]
     pub acknowledged: usize,
     /// The firing alerts whose notifications are suppressed.
-    #[serde(default)]
     pub held: usize,
     /// The pending alerts.
     pub pending: usize,
     /// The alerts that are cooling down.
-    #[serde(default)]
     pub cooling_down: usize,
 }
 
@@ -298,7 +288,6 @@ pub struct Member {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub upgrade: Option<Upgrade>,
     /// How its state compares with that of the others.
-    #[serde(default)]
     pub state: MemberState,
     /// Why `state` is `differs` or `aligning`.
     #[serde(skip_serializing_if = "Option::is_none")]

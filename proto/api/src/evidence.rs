@@ -78,20 +78,16 @@ pub struct Outage {
     /// The length, from `startedAt` to `endedAt`, without the good time before each recurrence.
     pub seconds: f64,
     /// How often the runs failed again after a recovery.
-    #[serde(default)]
     pub relapses: u32,
     /// True if the outage is over, but runs are missing after the last bad one. It may then have
     /// lasted longer.
-    #[serde(default)]
     pub end_unseen: bool,
     /// The number of bad runs. 0 if an older release did not count them, and for an SLO that counts
     /// events or time.
     pub bad_runs: u64,
     /// The good runs between the first and the last bad one, in the zones and targets that failed.
-    #[serde(default)]
     pub good_runs: u64,
     /// Their good runs after the last bad one.
-    #[serde(default)]
     pub good_runs_since: u64,
 }
 

@@ -12,24 +12,19 @@ use crate::words::words;
 #[serde(rename_all = "camelCase")]
 pub struct Plan {
     /// The name of the cluster.
-    #[serde(default)]
     pub cluster: String,
     /// The namespace of the scenario.
-    #[serde(default)]
     pub namespace: String,
     /// The name of the scenario.
     pub scenario: String,
     /// The values of the scenario's parameters.
-    #[serde(default)]
     pub parameters: Labels,
     /// The seed that chose the targets.
-    #[serde(default)]
     pub seed: u64,
     /// Whether the scenario chooses targets at random, so that each run has a new seed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub random: bool,
     /// The time after which the game day is aborted.
-    #[serde(default)]
     pub max_duration_seconds: f64,
     /// What happens to the notifications that the faults cause. Absent: they are delivered.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -38,7 +33,6 @@ pub struct Plan {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub diverted_to: Option<String>,
     /// The steps, in their order.
-    #[serde(default)]
     pub steps: Vec<PlannedStep>,
     /// The commands that run beside the steps.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -130,10 +124,8 @@ pub struct PlannedStep {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max: Option<u32>,
     /// The chosen targets, and up to 100 other candidates. Empty once the game day has started.
-    #[serde(default)]
     pub targets: Vec<PlannedTarget>,
     /// The number of candidates that `targets` leaves out.
-    #[serde(default)]
     pub targets_omitted: usize,
     /// Describes each target group that the step reaches only in part, and names the others.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -38,7 +38,6 @@ pub struct GameDayPage {
     /// Up to 10 receivers that received the alert, or still had it when it fired again.
     pub receivers: Vec<String>,
     /// Whether it is an unexpected page: urgent, not suppressed, and not of a probe that must fail.
-    #[serde(default)]
     pub outside_footprint: bool,
 }
 
@@ -97,7 +96,6 @@ pub struct Measured {
     /// Whether the expectation was met.
     pub ok: bool,
     /// Whether evidence is missing. `ok` is then false, and `note` has the reason.
-    #[serde(default)]
     pub unknown: bool,
     /// What is measured. Absent in game days of earlier releases, as `subject` is.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -136,7 +134,6 @@ pub struct Measured {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
     /// Whether it was missed in a step that ran as planned, whatever happened later.
-    #[serde(default)]
     pub proved: bool,
     /// Whether the expectation is that the probe stays up.
     #[serde(default)]

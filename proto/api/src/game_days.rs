@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 use schemars::JsonSchema;
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 
 use crate::exploration::{Contact, Impact};
 use crate::game_day_plans::{Plan, UndoClass};
@@ -26,7 +26,6 @@ pub struct GameDay {
     /// The index of the current step in `steps`.
     pub step: u32,
     /// Whether that step is a gate, and waits for its response.
-    #[serde(default)]
     pub at_gate: bool,
     /// The result, once it is known.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -37,7 +36,6 @@ pub struct GameDay {
     /// The person who started the game day.
     pub actor: String,
     /// Whether a schedule started the game day. `actor` has then applied the schedule.
-    #[serde(default)]
     pub scheduled: bool,
     /// The second person, if the game day needed an approval.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -61,8 +59,8 @@ pub struct GameDay {
     /// exports traces and has a `traceUrl`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trace_url: Option<String>,
-    /// The events of the game day. In JSON, each `routed` is followed by a copy named `delivered`.
-    #[serde(serialize_with = "write_timeline", deserialize_with = "read_timeline")]
+    /// The events of the game day.
+    #[serde(deserialize_with = "crate::last_release::read_timeline")]
     pub timeline: Vec<Happening>,
     /// The expectations of the scenario, with the measured values.
     pub measured: Vec<Measured>,
@@ -91,7 +89,6 @@ pub struct GameDay {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pages: Option<Vec<GameDayPage>>,
     /// The number of alerts that `pages` leaves out.
-    #[serde(default)]
     pub pages_omitted: u64,
     /// The counts of each probe's runs during the game day.
     pub accounts: Vec<Account>,
@@ -160,29 +157,6 @@ pub struct Happening {
     pub what: HappeningKind,
     /// The details, in words.
     pub detail: String,
-}
-
-/// Repeats each `routed` as `delivered`, which scripts for 0.4.0 look for.
-fn write_timeline<S: Serializer>(events: &[Happening], to: S) -> Result<S::Ok, S::Error> {
-    let mut written = Vec::new();
-    for event in events {
-        written.push(event.clone());
-        if event.what == HappeningKind::Routed {
-            written.push(Happening { what: HappeningKind::Delivered, ..event.clone() });
-        }
-    }
-    written.serialize(to)
-}
-
-/// Drops the copies of [`write_timeline`], so that no report claims a delivery that was not seen.
-fn read_timeline<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Happening>, D::Error> {
-    let mut events = Vec::<Happening>::deserialize(from)?;
-    events.dedup_by(|next, event| {
-        event.what == HappeningKind::Routed
-            && next.what == HappeningKind::Delivered
-            && next.detail == event.detail
-    });
-    Ok(events)
 }
 
 words! {
@@ -264,10 +238,8 @@ pub struct Account {
     /// The runs that were not reported when the game day ended.
     pub pending: u64,
     /// The good extra runs of the game day. `good` counts only scheduled runs.
-    #[serde(default)]
     pub extra_good: u64,
     /// The bad extra runs of the game day. `bad` counts only scheduled runs.
-    #[serde(default)]
     pub extra_bad: u64,
 }
 
@@ -371,7 +343,6 @@ pub struct Fault {
     #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
     pub ended_at: Option<Timestamp>,
     /// The planned duration.
-    #[serde(default)]
     pub hold_seconds: f64,
     /// The measured duration. Present once the fault has ended.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -396,30 +367,5 @@ words! {
         Refused = "refused",
         /// The fault has ended, but its undo could not be verified.
         Unknown = "unknown",
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn routed_is_also_delivered_only_in_json() {
-        let event = |what: &str| Happening {
-            what: what.into(),
-            detail: what.to_owned(),
-            ..Default::default()
-        };
-        let day =
-            GameDay { timeline: vec![event("routed"), event("delivered")], ..GameDay::default() };
-
-        let json = serde_json::to_value(day).expect("JSON");
-        let read = read_timeline(&json["timeline"]).expect("a timeline");
-
-        let written = json["timeline"].as_array().expect("a list");
-        let written = Vec::from_iter(written.iter().filter_map(|event| event["what"].as_str()));
-        assert_eq!(written, ["routed", "delivered", "delivered"]);
-        let read = Vec::from_iter(read.iter().map(|event| event.detail.as_str()));
-        assert_eq!(read, ["routed", "delivered"]);
     }
 }

@@ -29,7 +29,6 @@ pub struct History {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pools: Vec<Series>,
     /// The outages of each target in this period, oldest first. Those of two targets can overlap.
-    #[serde(default)]
     pub outages: Vec<DownPeriod>,
     /// How many targets are left out, because the probe has more than 500.
     pub targets_left_out: usize,
@@ -57,11 +56,9 @@ pub struct Series {
     /// The runs that failed during a maintenance window with `budget: exclude`.
     pub excused: Vec<u64>,
     /// The time for which a good or a bad result stood.
-    #[serde(default)]
     pub watched_seconds: Vec<f64>,
     /// The part of that time in which the probe was down. While only some of its zones or targets
     /// fail, their fraction of the time counts.
-    #[serde(default)]
     pub down_seconds: Vec<f64>,
     /// The median duration of the good runs.
     pub p50_seconds: Durations,
@@ -84,11 +81,6 @@ impl Series {
 
     /// The uptime in the latest `steps` steps. `None` if they have no results.
     pub fn uptime(&self, steps: usize) -> Option<f64> {
-        if self.watched_seconds.is_empty() {
-            // A coordinator before 0.5.0 sends only the counts.
-            let sum = |counts: &[u64]| counts.iter().rev().take(steps).sum::<u64>() as f64;
-            return uptime(sum(&self.bad), sum(&self.good) + sum(&self.bad));
-        }
         let sum = |seconds: &[f64]| seconds.iter().rev().take(steps).sum();
         uptime(sum(&self.down_seconds), sum(&self.watched_seconds))
     }

@@ -4,9 +4,9 @@
 //! Each path answers with an [`Answer`]. Its body is a [`Status`], an [`Overview`], a [`History`],
 //! one [`Object`], or a [`Page`] of a list.
 //!
-//! A client can talk to a coordinator of another release (rule R16). So these types ignore unknown
-//! fields, and keep unknown words. A field of an answer has `#[serde(default)]` only if a released
-//! coordinator can leave it out: any other missing field is an error.
+//! During a rolling upgrade, a client can talk to a coordinator of the next or the previous
+//! release. So these types ignore unknown fields, and keep unknown words. A field of an answer has
+//! `#[serde(default)]` only if a coordinator can leave it out: any other missing field is an error.
 
 mod alerts;
 mod applies;

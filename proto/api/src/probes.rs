@@ -24,9 +24,8 @@ pub struct Probe {
     pub kind: String,
     /// The target, such as a URL, or `N targets` if there are several.
     pub target: String,
-    /// The status that pages and commands show. Absent before release 0.7.0.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub health: Option<Health>,
+    /// The status that pages and commands show.
+    pub health: Health,
     /// The worst verdict among the checks.
     pub verdict: Verdict,
     /// When that verdict began.
@@ -227,9 +226,8 @@ pub struct Check {
     pub check: String,
     /// The target, such as a URL.
     pub target: String,
-    /// The status that pages and commands show. Absent before release 0.7.0.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub health: Option<Health>,
+    /// The status that pages and commands show.
+    pub health: Health,
     /// The votes of all probers combined.
     pub verdict: Verdict,
     /// When the verdict began.
@@ -247,7 +245,7 @@ pub struct Check {
     pub probers: Vec<Voter>,
     /// The causes of failures, as the votes reveal them.
     pub findings: Vec<Finding>,
-    /// How the failures compare with the threshold. Absent before release 0.6.0.
+    /// How the failures compare with the threshold.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub evaluation: Option<Evaluation>,
 }
@@ -376,9 +374,8 @@ pub struct Overview {
     pub total: usize,
     /// How many of them are down.
     pub down: usize,
-    /// How many of them have each value of `health.state`. Absent before release 0.7.0.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub states: Option<BTreeMap<String, usize>>,
+    /// How many of them have each value of `health.state`.
+    pub states: BTreeMap<String, usize>,
     /// Up to 20 probes whose status is not `up`. The worst come first.
     pub troubled: Vec<TroubledProbe>,
     /// The number of additional probes with problems.

@@ -19,7 +19,6 @@ pub struct Slo {
     /// The probe that the SLO measures. Empty for an SLO on metrics, and for a composite.
     pub probe: String,
     /// What the SLO counts.
-    #[serde(default = "SloUnit::runs")]
     pub unit: SloUnit,
     /// The `displayName` of the objective.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -201,11 +200,6 @@ impl SloUnit {
             }
         }
     }
-
-    /// The unit of all SLOs of an earlier release.
-    fn runs() -> SloUnit {
-        SloUnit::Runs
-    }
 }
 
 /// One period of a calendar.
@@ -248,7 +242,6 @@ impl Amounts {
 pub struct Budget {
     /// True if there is too little data to determine what is left. The spent and the remaining
     /// budget are then both 0.
-    #[serde(default)]
     pub unknown: bool,
     /// The whole budget, as the duration of a full outage. 0 for a composite.
     pub total_seconds: f64,
@@ -276,7 +269,6 @@ pub struct Window {
     /// The runs that did not happen or do not count.
     pub missed: u64,
     /// The runs that a maintenance window or a game day excludes.
-    #[serde(default)]
     pub excluded: u64,
 }
 
@@ -295,7 +287,6 @@ pub struct Rule {
     /// The length of the short window.
     pub short_seconds: f64,
     /// For how long both windows must be over the limit before the alert fires.
-    #[serde(default)]
     pub for_seconds: f64,
     /// The state of the rule's alert.
     pub state: AlertState,
@@ -303,7 +294,6 @@ pub struct Rule {
     #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
     pub since: Option<Timestamp>,
     /// True if a window has no recent data, or is still being read. Ignore both rates then.
-    #[serde(default)]
     pub burn_unknown: bool,
     /// The burn rate in the long window.
     pub long_burn: f64,

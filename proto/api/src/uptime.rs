@@ -150,7 +150,6 @@ pub struct ProbeUptime {
     /// Whether this coordinator lacks files that may hold a part of this history.
     pub lacks_files: bool,
     /// Whether the history of the month, or of its start, was removed because of its age or size.
-    #[serde(default)]
     pub is_pruned: bool,
 }
 

@@ -6,7 +6,7 @@
 use schemars::{Schema, json_schema};
 
 /// Declares an enum, with the word and the documentation of each variant. The default value is an
-/// empty `Other`, which stands for a field that an older coordinator did not send.
+/// empty `Other`.
 macro_rules! words {
     ($(#[doc = $doc:literal])+ $name:ident {
         $($(#[doc = $meaning:literal])+ $variant:ident = $word:literal,)+

@@ -1,7 +1,7 @@
 //! The command `ca revoke`: ends the access of a name, a certificate, a token or an invitation.
 //!
-//! The command sends only the id of a pasted token, because a server up to 0.5.0 would store the
-//! secret. After the revocation, it warns about an unknown name and about access that remains.
+//! The command sends only the id of a pasted token, so that the secret stays on this host. After
+//! the revocation, it warns about an unknown name and about access that remains.
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -40,11 +40,11 @@ pub(crate) async fn revoke(api: &mut Api, args: CaRevokeArgs) -> Outcome {
     let reply = send(api, &what, &kind, &reason).await?;
     match reply.kind.as_str() {
         "token" => {
-            follow_up_token(api, &what, &reason).await?;
+            warn_about_token(api, &what).await;
             print_out!("token {what} is revoked");
         }
         WITH_PROBERS => {
-            follow_up_token(api, &what, &reason).await?;
+            warn_about_token(api, &what).await;
             print_out!("invitation {what} is revoked, and its probers");
         }
         "serial" => {
@@ -68,12 +68,6 @@ fn describe_recovery(reply: &RevokeReply) -> String {
         return "a new token restores access".to_owned();
     }
     let until = format_time(reply.covers_until_s);
-    if reply.blocks_enrolment {
-        return format!(
-            "the clocks have shown {until}, so the name is locked out until that date, or until \
-             all coordinators are upgraded"
-        );
-    }
     format!(
         "a new token restores access, but `ca issue` or your own authority does not before \
          {until}, a date that the clocks have shown"
@@ -115,19 +109,16 @@ async fn find_pasted_id(api: &mut Api, text: &str) -> Result<Option<String>, Fai
     Ok(id.map(str::to_owned))
 }
 
-/// Warns about the certificates that a revoked token has issued. Also revokes the other token of a
-/// `cluster grow` line, which a server of 0.5.0 leaves valid.
-async fn follow_up_token(api: &mut Api, id: &str, reason: &str) -> Result<(), Fail> {
+/// Warns about the certificates that a revoked token has issued. The revocation also covers the
+/// other token of a `cluster grow` line.
+async fn warn_about_token(api: &mut Api, id: &str) {
     // This read fails if the caller has revoked their own token.
     let Ok(Ok(stored)) = timeout(READ_TIMEOUT, list::<Token>(api, Kind::Token)).await else {
-        return Ok(());
+        return;
     };
     let ids = [id.to_owned(), tokens::paired_id(id)];
     for token in stored.iter().filter(|token| ids.contains(&token.metadata.name)) {
         let id = &token.metadata.name;
-        if token.status.revoked_at.is_none() {
-            send(api, id, "", reason).await?;
-        }
         let remedy = match &token.status.invitation {
             Some(terms) if terms.probers_revoked => continue,
             Some(_) => format!("{id} --with-probers"),
@@ -140,7 +131,6 @@ async fn follow_up_token(api: &mut Api, id: &str, reason: &str) -> Result<(), Fa
             );
         }
     }
-    Ok(())
 }
 
 /// Warns if a revoked name still has valid tokens, or is probably mistyped.

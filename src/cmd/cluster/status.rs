@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use probity_api::{
-    AlertCounts, Answer, CheckCounts, Member, ProberCounts, Runs, SpanExport, Status, ZoneCondition,
+    AlertCounts, Answer, CheckCounts, Member, ProberCounts, Runs, SpanExport, Status,
 };
 
 use crate::Outcome;
@@ -34,10 +34,7 @@ fn lines(Answer { as_of, body: status }: &Answer<Status>) -> Vec<Line> {
     lines.extend(Table::of(MEMBER_COLUMNS, &status.members).lines());
     lines.push(Line::default());
     let age = duration(as_of.age_seconds);
-    // A coordinator of 0.6.0 lacks the count.
-    let fails_partly = status.checks.partly_failing > 0
-        || status.zone_gaps.iter().any(|gap| gap.condition == ZoneCondition::NeverWorked);
-    if status.degraded.is_empty() && fails_partly {
+    if status.degraded.is_empty() && status.checks.partly_failing > 0 {
         let text = "not degraded, but some checks fail in some runs or zones";
         lines.push(format!("{text}, as of {age} ago").into());
     } else if status.degraded.is_empty() && status.checks.unknown > 0 {

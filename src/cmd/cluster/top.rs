@@ -66,14 +66,9 @@ async fn read(api: &mut Api, words: &str) -> Result<Vec<Line>, Fail> {
         alerts: parse(&api.page("/api/v1/alerts?limit=1000").await?)?,
         slos: parse(&api.page("/api/v1/slos?limit=1000").await?)?,
         changes: parse(&api.page("/api/v1/annotations?limit=5").await?)?,
+        incidents: parse(&api.page("/api/v1/incidents?limit=50").await?)?,
         ..Overview::default()
     };
-    match api.page("/api/v1/incidents?limit=50").await {
-        Ok(incidents) => view.incidents = parse(&incidents)?,
-        Err(fail) if fail.code == exit::UNREACHABLE => return Err(fail),
-        // An older coordinator has no incidents.
-        Err(_) => {}
-    }
     words.clone_into(&mut view.search.words);
     for TroubledProbe { namespace, name, checks } in &wall.troubled {
         let checks = *checks <= TARGETS_IN_DETAIL;
@@ -85,7 +80,7 @@ async fn read(api: &mut Api, words: &str) -> Result<Vec<Line>, Fail> {
             Err(_) => {}
         }
     }
-    view.table.counts = wall.count_states(view.affected.iter().map(|probe| &probe.status));
+    view.table.counts = wall.states.iter().map(|(word, n)| (word.as_str().into(), *n)).collect();
     for ProbeGroup { name, count, first } in wall.groups {
         view.groups.insert(name, Group { count, first, ..Group::default() });
     }

@@ -4,7 +4,6 @@ use std::process::ExitCode;
 
 use probity_api::ChangeReview;
 use probity_rpc::v1::{ApplyReply, ApplyRequest};
-use serde_json::Value;
 
 use crate::args::{ApplyArgs, ChangeArgs, Output};
 use crate::client::api::{Api, request_id};
@@ -17,14 +16,9 @@ use crate::render::output::{paint, print_err, print_error, print_lines, print_te
 use crate::render::review_report::{self, ADVICE};
 use crate::{Fail, Outcome, exit};
 
-/// The command version of 0.5.0, the first release with `--set` and `--strict`.
-const VERSION_WITH_REVIEWS: u32 = 5;
-/// That of 0.6.0, which added `--accept`, and parameters outside of a probe's `spec`.
-const VERSION_WITH_ACCEPT: u32 = 6;
-
 pub(crate) async fn apply(api: &mut Api, args: ApplyArgs, output: Output) -> Outcome {
     let ApplyArgs { change, dry_run } = args;
-    let request = read_request(api, &change).await?;
+    let request = read_request(api, &change)?;
     let mut reply = ApplyReply::default();
     if dry_run || change.strict {
         reply = send(api, &ApplyRequest { dry_run: true, review: true, ..request.clone() }).await?;
@@ -52,7 +46,7 @@ pub(crate) async fn apply(api: &mut Api, args: ApplyArgs, output: Output) -> Out
 
 /// Exits with 1 if a resource differs. With `--strict`, only if the review fails.
 pub(crate) async fn diff(api: &mut Api, args: ChangeArgs, output: Output) -> Outcome {
-    let request = read_request(api, &args).await?;
+    let request = read_request(api, &args)?;
     let reply =
         send(api, &ApplyRequest { dry_run: true, diff: true, review: true, ..request }).await?;
     if !reply.problems.is_empty() {
@@ -82,22 +76,16 @@ pub(crate) async fn diff(api: &mut Api, args: ChangeArgs, output: Output) -> Out
 }
 
 /// Reads the files, and checks them against the flags.
-async fn read_request(api: &mut Api, args: &ChangeArgs) -> Result<ApplyRequest, Fail> {
+fn read_request(api: &Api, args: &ChangeArgs) -> Result<ApplyRequest, Fail> {
     let files = read_files(&args.files.file)?;
     let values = parameters::read(&args.set)?;
     let has = |part: &str| files.iter().any(|file| file.text.contains(part));
-    let mut is_beyond_probes = false;
-    if args.prune || !values.is_empty() || has("namespace") || has("$(params.") {
+    if !values.is_empty() || has("namespace") || has("$(params.") {
         let parsed =
             probity_resources::parse_to_store(&parser_files(&files), &api.namespace, &values);
-        if args.prune {
-            // The coordinator refuses this too, but those of earlier releases delete the resources.
-            parsed.check_prune().map_err(Fail::misuse)?;
-        }
         if parsed.problems.is_empty() {
             parameters::check_used(&values, &parsed.parameters)?;
         }
-        is_beyond_probes = parsed.parameters.is_beyond_probes;
         if args.strict
             && parsed.problems.is_empty()
             && let Some(warning) = &parsed.parameters.first_unfilled
@@ -107,26 +95,6 @@ async fn read_request(api: &mut Api, args: &ChangeArgs) -> Result<ApplyRequest, 
         }
         if warn_of_other_namespaces(api, &parsed) && args.strict {
             return Err(Fail::no("--strict rejects another namespace; nothing was changed"));
-        }
-    }
-    if args.strict || !values.is_empty() {
-        // An earlier release would ignore these flags.
-        let version = read_command_version(api).await?;
-        if version < VERSION_WITH_REVIEWS {
-            return Err(Fail::no("the server supports neither --set nor --strict: upgrade it"));
-        }
-        if version < VERSION_WITH_ACCEPT && is_beyond_probes {
-            print_err!(
-                "warning: the server replaces parameters only in a probe's spec: upgrade it"
-            );
-            if args.strict {
-                return Err(Fail::no(
-                    "--strict rejects unreplaced parameters; nothing was changed",
-                ));
-            }
-        }
-        if version < VERSION_WITH_ACCEPT && !args.accept.is_empty() {
-            return Err(Fail::no("the server does not support --accept: upgrade it"));
         }
     }
     Ok(ApplyRequest {
@@ -139,19 +107,6 @@ async fn read_request(api: &mut Api, args: &ChangeArgs) -> Result<ApplyRequest, 
         default_namespace: api.namespace.clone(),
         ..ApplyRequest::default()
     })
-}
-
-/// The latest command version of the leader's binary, because the leader handles a change. The
-/// version of the cluster is lower during an upgrade.
-async fn read_command_version(api: &mut Api) -> Result<u32, Fail> {
-    Ok(command_version(&api.read("/api/v1/status").await?))
-}
-
-fn command_version(status: &Value) -> u32 {
-    let mut members = status["members"].as_array().into_iter().flatten();
-    let leader = members.find(|member| member["id"] == status["leader"]["id"]);
-    let of_leader = leader.and_then(|leader| leader["commandVersion"].as_u64());
-    of_leader.max(status["cluster"]["version"].as_u64()).unwrap_or(0) as u32
 }
 
 pub(crate) fn review_of(reply: &ApplyReply) -> Option<ChangeReview> {
@@ -176,24 +131,5 @@ fn print_review(reply: &ApplyReply, args: &ChangeArgs, output: Output) {
         print_lines(&lines);
     } else {
         lines.into_iter().for_each(print_error);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn version_is_that_of_the_leader_during_an_upgrade() {
-        let members = json!([{"id": "a", "commandVersion": 5}, {"id": "b", "commandVersion": 6}]);
-        for (leader, expected) in
-            [(json!({"id": "a"}), 5), (json!({"id": "b"}), 6), (json!(null), 5)]
-        {
-            let status = json!({"cluster": {"version": 5}, "leader": leader, "members": members});
-
-            assert_eq!(command_version(&status), expected, "{status}");
-        }
     }
 }

@@ -152,12 +152,6 @@ impl Edit {
         let trial = self.review(api, &request, &text).await?;
         apply::accepted(&trial)?;
         let removed = std::mem::take(&mut request.removed);
-        // Release 0.6.0 ignores the removals in a request.
-        if !args.yes && removed.iter().any(|key| action_of(&trial, key).is_none()) {
-            return Err(Fail::no(
-                "the running `up` cannot review a removal: upgrade it, or add --yes",
-            ));
-        }
         if let Some(review) = review_of(&trial) {
             review_report::lines(&review).into_iter().for_each(print_error);
             print_err!("{}  {}", review_report::verdict(&review), review.summary);

@@ -64,7 +64,7 @@ impl Sources {
     /// Has no files unless `api` talks to the cluster of an `up` in this directory.
     pub(super) async fn of_local_up(api: &mut Api) -> Result<Sources, Fail> {
         let Some(up) = LocalFiles::find() else { return Ok(Sources::default()) };
-        let cluster = up.data_dir.as_deref().and_then(applied_cluster);
+        let cluster = applied_cluster(&up.data_dir);
         if api.read("/api/v1/status").await?["cluster"]["id"].as_str() != cluster.as_deref() {
             return Ok(Sources::default());
         }

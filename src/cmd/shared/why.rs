@@ -95,9 +95,7 @@ async fn read_runs(
     name: &Name,
     probe: &Object<Probe>,
 ) -> Result<Option<Object<Probe>>, Fail> {
-    // A coordinator of 0.5.0 sends no evaluation, and rejects the parameter.
-    let is_offered = probe.status.checks().iter().any(|check| check.evaluation.is_some());
-    if !is_offered || probe.status.check_count > CHECKS_WITH_RUNS_MAX {
+    if probe.status.check_count > CHECKS_WITH_RUNS_MAX {
         return Ok(None);
     }
     api.get(&format!("{}?runs=true", lookup::path(name))).await.map(Some)

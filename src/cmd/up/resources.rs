@@ -111,7 +111,7 @@ impl Resources {
     ) -> Option<std::fs::File> {
         let paths = self.paths.iter().flat_map(std::path::absolute).collect();
         let secrets_dir = std::path::absolute(config.coordinator.secrets_dir.as_ref()?).ok()?;
-        let data_dir = std::path::absolute(&self.data_dir).ok();
+        let data_dir = std::path::absolute(&self.data_dir).ok()?;
         let parameters = self.parameters.clone();
         LocalFiles { paths, secrets_dir, zone, data_dir, is_default: self.is_default, parameters }
             .announce(&config.data_dir)

@@ -15,7 +15,6 @@ use crate::cmd::resources::{describe, get};
 use crate::cmd::slo;
 use crate::render::cells::{decimal, joined, seconds};
 use crate::render::output::{invoked, print_lines};
-use crate::render::tables;
 
 /// More rows than this do not fit a terminal.
 pub(super) const ROWS_MAX: usize = 20;

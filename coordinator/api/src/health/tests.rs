@@ -123,7 +123,7 @@ impl Lab {
 
     /// The status of the probe. The overview must find the same word.
     fn health(&self) -> Health {
-        let health = self.read().status.health();
+        let health = self.read().status.health;
         assert_eq!(rank(&mut Assessor::default(), &self.state, &self.probe).state, health.state);
         health
     }

@@ -27,14 +27,15 @@ pub(super) fn head(view: &Incident, handling: &Handling<'_>, now: Now<'_>) -> He
     let own = own.or(episode.outage.as_ref());
     // A probe that is down is not recovering, but its failure may belong to a later incident.
     let is_down =
-        view.probe.as_ref().is_some_and(|p| *p.status.health().observed() == HealthState::Down);
+        view.probe.as_ref().is_some_and(|p| *p.status.health.observed() == HealthState::Down);
     let after = own.and_then(|outage| match outage.state {
         OutageState::Recovered if is_down => Some(has_ended(&about, outage, now)),
         _ => aftermath(&about, outage, now),
     });
     // The status of the probe describes the incident only while that is about its current runs.
     let is_current = own.is_some() && after.is_none();
-    let health = view.probe.as_ref().filter(|_| is_current).map(|probe| probe.status.health());
+    let health =
+        view.probe.as_ref().filter(|_| is_current).map(|probe| probe.status.health.clone());
     let health = health.unwrap_or_default();
     let down = view.probe.as_ref().filter(|_| *health.observed() == HealthState::Down);
     let summary = text(episode.annotations.get("summary").unwrap_or(&incident.headline));

@@ -227,8 +227,7 @@ fn cell(title: &str, mode: Option<&DrilledMode>) -> Markup {
     let (class, word) = match mode.map(|mode| (&mode.outcome, mode)) {
         None | Some((DrillOutcome::NotShown, _)) => ("unshown", "–".to_owned()),
         Some((DrillOutcome::Paged, mode)) => {
-            let time =
-                mode.paged_seconds.or(mode.fired_seconds).map_or("pages".to_owned(), duration);
+            let time = mode.paged_seconds.map_or("pages".to_owned(), duration);
             ("pages", if mode.computed { format!("~{time}") } else { time })
         }
         Some((DrillOutcome::Accepted, _)) => ("unshown", "accepted".to_owned()),

@@ -28,7 +28,7 @@ pub struct TargetUptime {
 /// The targets in the table. Those that are not up come first.
 pub fn shown_targets(probe: &Probe) -> Vec<&Check> {
     let mut checks: Vec<&Check> = probe.checks().iter().collect();
-    checks.sort_by_cached_key(|check| check.health().state);
+    checks.sort_by(|a, b| a.health.state.cmp(&b.health.state));
     checks.truncate(SHOWN);
     checks
 }
@@ -77,7 +77,7 @@ fn row(kind: &str, check: &Check, uptime: Option<&TargetUptime>, now: Now<'_>) -
     html! {
         tr {
             td { (mark(check_mark(check))) (text(&check.target)) }
-            td.nw { (optional(&state_age(&check.health(), now))) }
+            td.nw { (optional(&state_age(&check.health, now))) }
             @for (id, label, share) in [("day", "24 h", day), ("month", "30 days", month)] {
                 td.nw id={ (id) "/" (check.check) } data-l=(label) data-keep[uptime.is_none()] {
                     (share.map_or("–".to_owned(), percent))
@@ -94,7 +94,7 @@ fn row(kind: &str, check: &Check, uptime: Option<&TargetUptime>, now: Now<'_>) -
 }
 
 fn check_mark(check: &Check) -> Mark {
-    let health = check.health();
+    let health = &check.health;
     match health.state {
         HealthState::Down => Mark::Down,
         HealthState::Degraded if health.reason == Some(HealthReason::BrokenPath) => Mark::Path,

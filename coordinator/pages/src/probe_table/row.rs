@@ -23,7 +23,7 @@ pub(super) fn row(site: &Site, probe: &ProbeRow) -> Markup {
     let now = site.now();
     let Metadata { namespace, name, .. } = &probe.metadata;
     let rounds = collect_rounds(probe, now.at);
-    let health = probe.check.health();
+    let health = &probe.check.health;
     let is_failing = matches!(health.observed(), HealthState::Down | HealthState::Degraded);
     html! {
         tr {

@@ -111,7 +111,7 @@ fn edited_probe_whose_alert_fires_is_not_another_problem() {
     let mut own = alert("probe:checkout/down", "page");
     own["status"]["outage"] = samples::outage("recovered", 60);
     let mut shown = view(&[(1, "down")], &[&own, &alert("probe:cart/down", "page")]);
-    shown.affected[0].status.health.as_mut().expect("a status").reason = Some(HealthReason::Edited);
+    shown.affected[0].status.health.reason = Some(HealthReason::Edited);
 
     assert!(!overview(&site(), &shown).contains("not paging"));
 }

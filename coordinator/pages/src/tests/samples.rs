@@ -87,7 +87,7 @@ pub(super) fn status() -> Value {
         "probers": {"alive": 3, "sick": 0, "total": 3},
         "runs": {"planned": 4_318_207, "unexplained": 0},
         "halt": {"reason": "too much"},
-        "degraded": ["receiver oncall has no secret"],
+        "problems": [{"message": "receiver oncall has no secret"}],
     })
 }
 
@@ -196,7 +196,7 @@ pub(super) fn alert(name: &str, severity: &str) -> Value {
 
 pub(super) fn slo(name: &str, probe: &str) -> Value {
     json!({"metadata": metadata(name), "status": {
-        "probe": probe, "targetPpm": 999_000, "windowSeconds": 2_592_000.0,
+        "probe": probe, "unit": "runs", "targetPpm": 999_000, "windowSeconds": 2_592_000.0,
         "budget": {"leftPpm": 310_000, "leftSeconds": 800.0, "totalSeconds": 2_592.0},
         "budgetGoneAt": "2026-12-23T06:55:00Z",
         "amounts": {"good": 900.0, "bad": 3.0, "excluded": 4.0},
@@ -277,7 +277,7 @@ pub(super) fn view(probes: &[(usize, &str)], alerts: &[&Value]) -> Overview {
     for (count, verdict) in probes {
         view.total += count;
         let probe: Object<Probe> = of(probe("checkout", verdict));
-        view.table.counts.insert(probe.status.health().state, *count);
+        view.table.counts.insert(probe.status.health.state.clone(), *count);
         if *verdict == "up" {
             let first = (0..*count).map(|i| ("shop".to_owned(), format!("web-{i}"))).collect();
             view.groups

@@ -159,7 +159,7 @@ fn terminal_has_the_sentence_of_the_overview() {
 #[test]
 fn terminal_gives_no_age_for_a_probe_that_never_had_a_verdict() {
     let mut view = samples::view(&[(1, "unknown")], &[]);
-    view.affected[0].status.health.as_mut().expect("a status").since = None;
+    view.affected[0].status.health.since = None;
     let text = digest(&site(), &view);
     assert_eq!(text.tables[1].1[0][..3], ["shop/checkout", "no data", "-"]);
 }

@@ -96,7 +96,7 @@ impl Why {
 
 /// While a probe is recovering, the page of its resolved alert is still open.
 fn is_open(alert: &AlertStep, probe: &Object<Probe>) -> bool {
-    alert.state != AlertState::Resolved || probe.status.health().state == HealthState::Recovering
+    alert.state != AlertState::Resolved || probe.status.health.state == HealthState::Recovering
 }
 
 impl CheckStep {
@@ -108,7 +108,7 @@ impl CheckStep {
 
 fn explain_check(probe: &Object<Probe>, target: Option<&str>, alerts: &[AlertStep]) -> CheckStep {
     let status = &probe.status;
-    let whole = status.health();
+    let whole = status.health.clone();
     let is_meant = |check: &&Check| target.is_none() || check.target_key() == target;
     let meant = status.checks().iter().filter(is_meant);
     let Some(check) = meant.min_by_key(|check| rank(check, &whole, alerts)) else {
@@ -122,11 +122,11 @@ fn explain_check(probe: &Object<Probe>, target: Option<&str>, alerts: &[AlertSte
     CheckStep {
         name: check.check.split_once('/').map_or("", |(_, name)| name).to_owned(),
         target: check.target_key().map(str::to_owned),
-        health: if whole.state == HealthState::Paused { whole } else { check.health() },
+        health: if whole.state == HealthState::Paused { whole } else { check.health.clone() },
         unplaced: check.nobody.clone(),
         failure: find_failure(check).cloned(),
         evaluation: check.evaluation.clone(),
-        others_down: others.filter(|other| other.health().state == HealthState::Down).count(),
+        others_down: others.filter(|other| other.health.state == HealthState::Down).count(),
     }
 }
 
@@ -134,7 +134,7 @@ fn explain_check(probe: &Object<Probe>, target: Option<&str>, alerts: &[AlertSte
 /// a firing alert, so that one bad run of another target does not hide that alert. A probe
 /// recovers with the target that failed last.
 fn rank(check: &Check, whole: &Health, alerts: &[AlertStep]) -> impl Ord + use<> {
-    let state = check.health().state;
+    let state = check.health.state.clone();
     let mut firing = alerts.iter().filter(|alert| alert.state == AlertState::Firing);
     let fires =
         firing.any(|alert| alert.target().is_some() && alert.target() == check.target_key());
@@ -146,7 +146,7 @@ fn rank(check: &Check, whole: &Health, alerts: &[AlertStep]) -> impl Ord + use<>
         state != whole.state,
         state,
         !fires,
-        std::cmp::Reverse(check.health().last_failure_at),
+        std::cmp::Reverse(check.health.last_failure_at),
         find_failure(check).is_none(),
     )
 }

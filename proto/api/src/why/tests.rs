@@ -21,11 +21,11 @@ fn probe() -> Object<Probe> {
     let evaluation = Evaluation { unit, counted: 3, failing: 1, needed: 2, ..Default::default() };
     let check = Check {
         check: "default/shop".to_owned(),
-        health: Some(Health {
+        health: Health {
             failing_zones: vec!["fra".to_owned()],
             working_zones: vec!["ams".to_owned()],
             ..Health::of(HealthState::Degraded)
-        }),
+        },
         probers: vec![Voter { voice: Verdict::Down, details: vec![run], ..Voter::default() }],
         evaluation: Some(evaluation),
         ..Check::default()
@@ -123,14 +123,4 @@ fn quiet_alert_does_not_deny_earlier_notifications() {
     let text = texts(&Why::of_probe(&probe, None, Vec::new())).join("\n");
 
     assert!(text.contains("Notification: the next time the alert fires"), "{text}");
-}
-
-#[test]
-fn response_of_the_last_release_is_explained_by_its_verdict() {
-    let mut probe = probe();
-    let check = &mut probe.status.checks.as_mut().expect("checks")[0];
-    check.health = None;
-    check.verdict = Verdict::Down;
-
-    assert_eq!(Why::of_probe(&probe, None, Vec::new()).headline(NOW), "shop is DOWN");
 }

@@ -143,8 +143,7 @@ async fn hand_over(
             "the running `up` cannot find the secret: repeat this without --secrets-dir",
         ));
     }
-    let Some(data_dir) = &up.data_dir else { return Ok(None) };
-    requests::send(data_dir, &names).await?;
+    requests::send(&up.data_dir, &names).await?;
     let mut line = "The running `up` has applied the files.".to_owned();
     if let Some(AddedReceiver { name, .. }) = added.receivers.first() {
         line += &format!(" Next: {} receiver test {name}", invoked());
