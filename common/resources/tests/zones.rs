@@ -1,6 +1,6 @@
 //! The key `placement.zones`, and the placement of proposed probes.
 
-use probity_resources::proposal::{Options, Subject, propose, with_present_placement};
+use probity_resources::proposal::{Options, Subject, propose};
 use probity_resources::{SourceFile, parse};
 
 use crate::short_forms::probe_in;
@@ -71,20 +71,6 @@ fn only_a_public_target_that_is_safe_to_repeat_runs_in_all_zones() {
     ] {
         assert_eq!(probe_in(&proposed(target)).placement.unwrap().count, 1, "{target}");
     }
-}
-
-#[test]
-fn earlier_file_gets_the_present_placement_and_keeps_its_comments() {
-    let comment = "remove this when you have probers on several hosts";
-    let private = proposed("nas.lan").replace("it stays in the zone where it works", comment);
-    let public = private.replace("nas.lan", "shop.test") + "# mine\n";
-    let posting = public.replace("  http:\n", "  http:\n    method: POST\n");
-    let new = |text: &str| with_present_placement(text).map(|(text, _)| text);
-
-    assert_eq!(new(&public), Some(proposed("shop.test") + "# mine\n"));
-    assert_eq!(new(&private), Some(proposed("nas.lan")));
-    assert_eq!(probe_in(&new(&posting).unwrap()).placement.unwrap().count, 1);
-    assert_eq!(new(&public.replace(comment, "on purpose")), None);
 }
 
 #[test]

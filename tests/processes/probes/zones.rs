@@ -138,25 +138,3 @@ fn ticket_of_one_zone_is_handled_by_its_name() {
         assert!(said.out.contains(part), "{command}: {said:?}");
     }
 }
-
-#[test]
-fn add_widens_only_the_earlier_files_of_public_targets() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let path = |name: &str| dir.path().join(format!("{name}.yaml"));
-    let cases = [("test", "{zones: all}"), ("lan", "{count: 1}")];
-    for (name, _) in cases {
-        let text = format!(
-            "# Edit this file as you like.\napiVersion: probity/v1\nkind: Probe\nmetadata: {{name: \
-             {name}}}\nspec:\n  target: https://shop.{name}\n  placement: {{count: 1}}  # remove \
-             this when you have probers on several hosts\n"
-        );
-        std::fs::write(path(name), text).expect("a file");
-    }
-
-    let said = run(&["add", "--all-zones", "--dir", &dir.path().to_string_lossy()]);
-
-    for (name, placement) in cases {
-        let text = std::fs::read_to_string(path(name)).expect("the file");
-        assert!(text.contains(placement), "{text}: {said:?}");
-    }
-}

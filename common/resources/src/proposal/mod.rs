@@ -22,7 +22,7 @@ pub use content::{
 };
 pub use editing::{FIRST_LINE, names_in, slo_policy_yaml};
 use fields::quoted;
-pub use places::{Vantage, with_present_placement};
+pub use places::Vantage;
 pub use slo_policy::{PROBERS_USUAL, for_zones as slo_policy_for_zones};
 use subject::Trust;
 pub use subject::{InvalidFields, Subject};
@@ -42,7 +42,7 @@ const NOTE_CHARS_MAX: usize = 200;
 /// The note in the file of a target that was typed without a scheme, and failed over HTTPS.
 pub const GUESSED_HTTPS: &str = "If it has only plain HTTP, write http:// before it.";
 /// The line of the alert for the expiry of a certificate.
-pub const CERTIFICATE_ALERT: &str =
+const CERTIFICATE_ALERT: &str =
     "  - certificateExpiresWithin: auto  # 14d, or a quarter of a shorter lifetime";
 const MYSQL_BLOCKS: &str = "MySQL and MariaDB block a host after 100 connections without a login, \
     also for its other clients. Set max_connect_errors=4294967295 on the server, or probe a health \

@@ -5,21 +5,14 @@
 //! written decides, because a public name can have a private address inside its own network.
 
 use probity_proto::host_scope::HostScope;
-use probity_proto::lower;
 use probity_proto::probe_kind::ProbeKind;
 use probity_proto::v1::CheckSpec;
 use probity_proto::v1::check_kind::Kind;
-use probity_proto::v1::resource::Spec;
-
-use super::editing::FIRST_LINE;
 
 use super::subject::place_of;
-use crate::{SourceFile, parse};
 
 pub(super) const ALL_ZONES: &str = "placement: {zones: all}  # also those that join later";
 pub(super) const ONE_PROBER: &str = "placement: {count: 1}  # it stays in the zone where it works";
-/// What releases up to 0.4.0 wrote for each target.
-const EARLIER: &str = "placement: {count: 1}  # remove this when you have probers on several hosts";
 
 /// From where it makes sense to run a check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -76,22 +69,4 @@ pub(super) fn in_zone(zone: &str, probers: u32) -> String {
     let count = if probers == 1 { ", count: 1" } else { "" };
     let zone = serde_json::Value::from(zone);
     format!("placement: {{zones: [{zone}]{count}}}  # the address is private to this zone")
-}
-
-/// Gives a proposed file of an earlier release today's placement, and keeps all its other lines.
-/// `None` for any other file, and if a person has changed the line of the placement.
-pub fn with_present_placement(text: &str) -> Option<(String, Vantage)> {
-    let first = text.split("\n---").next()?;
-    if !first.starts_with(FIRST_LINE) || !first.lines().any(|line| line.trim() == EARLIER) {
-        return None;
-    }
-    let parsed = parse(&[SourceFile { name: String::new(), text: first.to_owned() }], "default");
-    let Spec::Probe(probe) = parsed.resources.first()?.resource.spec.as_ref()? else { return None };
-    let checks = probe.targets.iter().flat_map(|target| lower::check_spec(probe, target));
-    let vantage = checks.map(|check| Vantage::of(&check)).min()?;
-    let new = match vantage {
-        Vantage::AllZones => text.replacen(EARLIER, ALL_ZONES, 1),
-        Vantage::OneZone | Vantage::OneHost => text.replacen(EARLIER, ONE_PROBER, 1),
-    };
-    Some((new, vantage))
 }

@@ -40,8 +40,7 @@ pub fn confined_advice(table: &ZoneTable) -> Option<String> {
         return None;
     }
     Some(format!(
-        "{} with `count: 1` could run in all zones: `probity add --all-zones` changes the older \
-         files of `add`. Elsewhere, write `placement: {{zones: all}}`.",
+        "{} with `count: 1` could run in all zones: write `placement: {{zones: all}}`.",
         count(table.confined as u64, "check")
     ))
 }

@@ -13,7 +13,7 @@ use crate::cmd::probes::probe_args::CheckArgs;
 
 #[derive(Debug, Args)]
 #[command(
-    mut_group("new", |group| group.arg("all_zones").required(true)),
+    mut_group("new", |group| group.required(true)),
     after_help = "Examples:\n  probity add https://shop.example.com tcp://db.example.com:5432\n  \
         probity add https://api.example.com --name api --interval 10s -H 'X-Api-Key: KEY'\n  \
         probity add urls.txt --slo 99.9%\n  probity add --notify https://ntfy.sh/my-secret-topic"
@@ -21,10 +21,6 @@ use crate::cmd::probes::probe_args::CheckArgs;
 pub(crate) struct AddArgs {
     #[command(flatten)]
     pub(crate) new: NewFiles,
-    /// Update the probe files that earlier releases wrote, so that public targets are probed from
-    /// all zones
-    #[arg(long, conflicts_with_all = ["targets", "notify", "slo", "insecure", "format"])]
-    pub(crate) all_zones: bool,
     /// Directory for the URL of --notify and for credentials [default: that of the running `up`, or
     /// probity-data/secrets]
     #[arg(long, value_name = "DIR", requires = "new")]

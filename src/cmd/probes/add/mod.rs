@@ -1,7 +1,6 @@
 //! The command `add`: looks at targets, and writes their probes and a receiver into files.
 //! `up TARGET` does the same before it starts.
 
-mod all_zones;
 pub(crate) mod args;
 mod columns;
 mod flags;
@@ -71,9 +70,6 @@ pub(crate) async fn run(args: AddArgs, global: &Global) -> Outcome {
         true => next_step(dir, up.as_ref()),
         false => format!("Next: {} apply {}", invoked(), file_flag(dir)),
     };
-    if args.all_zones {
-        return all_zones::run(dir, next(), global.output.format());
-    }
     let secrets_dir = args.secrets_dir.as_ref().or(up.as_ref().map(|up| &up.secrets_dir));
     let secrets_dir = secrets_dir.map_or(Path::new(USUAL_SECRETS_DIR), |dir| dir.as_path());
     let surroundings = Surroundings {

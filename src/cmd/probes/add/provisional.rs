@@ -4,9 +4,7 @@
 //! works, the file gets a checksum, and stays replaceable until the user edits it.
 
 use data_encoding::HEXLOWER;
-use probity_resources::proposal::{
-    CERTIFICATE_ALERT, Options, Subject, propose, with_present_placement,
-};
+use probity_resources::proposal::{Options, Subject, propose};
 
 use super::folder::Known;
 
@@ -25,12 +23,8 @@ pub(super) fn is_marked(text: &str) -> bool {
 
 /// Whether a file is still the plain probe that `add` writes for a target that fails.
 pub(super) fn is_plain(known: &Known, subject: &Subject, options: &Options) -> bool {
-    // Releases up to 0.6.0 wrote no certificate alert into such a file.
-    let alert = format!("  {CERTIFICATE_ALERT}\n");
-    let resources =
-        |text: &str| text.split_once("\napiVersion:").map(|(_, rest)| rest.replace(&alert, ""));
+    let resources = |text: &str| text.split_once("\napiVersion:").map(|(_, rest)| rest.to_owned());
     let text = known.text();
-    let text = with_present_placement(&text).map_or(text, |(new, _)| new);
     Subject::parse(subject.url()).is_ok_and(|mut verified| {
         ["", subject.title()].into_iter().any(|title| {
             verified.set_title(title);
