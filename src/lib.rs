@@ -9,6 +9,7 @@ mod args;
 mod client;
 mod cmd;
 mod guess;
+mod last_release;
 mod outcome;
 mod render;
 mod runtime;

@@ -166,7 +166,7 @@ fn fixes<'a>(
     let mut all: BTreeMap<(&String, &String), Vec<&str>> = BTreeMap::new();
     for drill in drills {
         for mode in &drill.status.modes {
-            if let Some(DrillFix { action, line }) = &mode.fix {
+            if let Some(DrillFix { action, line, .. }) = &mode.fix {
                 all.entry((action, line)).or_default().push(name(drill, mode));
             }
         }

@@ -76,7 +76,11 @@ fn mode(drill: &DrillRecord, finding: &DrillFinding, spec: &CheckSpec) -> wire::
         still_told: still_told(finding),
         sometimes: finding.outcome == Some(Outcome::Gap(DrillGap::Sometimes as i32)),
         why,
-        fix: fix.flatten().map(|fix| wire::DrillFix { action: fix.action, line: fix.line }),
+        fix: fix.flatten().map(|fix| wire::DrillFix {
+            action: fix.action,
+            line: fix.line,
+            tested_receiver: fix.tested_receiver,
+        }),
     }
 }
 

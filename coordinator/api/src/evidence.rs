@@ -72,6 +72,11 @@ pub(crate) fn explanation(words: &Words) -> wire::Explanation {
         body_excerpt: run.and_then(|run| text(&run.body_excerpt)),
         rollback: words.rollback.clone(),
         next_step: text(&words.next_step),
+        next_step_probe: if words.next_step.is_empty() {
+            None
+        } else {
+            words.next_step_probe.clone()
+        },
         second_looks: second_looks(words),
     }
 }

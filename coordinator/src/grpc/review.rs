@@ -119,6 +119,8 @@ pub(crate) struct Review {
     silent: Vec<Note>,
     /// The warnings about dropped counts.
     losses: Vec<Note>,
+    /// The notes about probes that need a runner.
+    runner_notes: Vec<Note>,
     /// Probes that no alert covers.
     unnotified: Unnotified,
     /// How each receiver answered the latest notification that it was sent, including test
@@ -178,6 +180,7 @@ impl Review {
             windows: BTreeMap::new(),
             silent: Vec::new(),
             losses: Vec::new(),
+            runner_notes: Vec::new(),
             unnotified: Unnotified::default(),
             answers: None,
             applied: false,
@@ -251,6 +254,7 @@ impl Review {
         self.notes.clear();
         self.silent.clear();
         self.losses.clear();
+        self.runner_notes.clear();
         self.unusable.start_again();
         self.unnotified = Unnotified::default();
     }
@@ -320,7 +324,7 @@ impl Review {
                         return None;
                     }
                 }
-                self.losses.extend(runner_notes::of_change(state, &self.change));
+                self.runner_notes.extend(runner_notes::of_change(state, &self.change));
                 Some(Stage::Stays)
             }
             Stage::Stays if !self.change.concerns_others() && !self.change.reroutes() => {
@@ -459,8 +463,10 @@ impl Review {
 
     /// Builds the reply. This can take long, so do not call it on a thread that others wait for.
     pub(crate) fn reply(self) -> ApplyReply {
-        let notes: Vec<Note> =
-            self.losses.into_iter().chain(self.notes.into_values()).chain(self.silent).collect();
+        let mut losses = notes::fold(&self.losses);
+        losses.truncate(LINES_MAX);
+        let urgent = self.losses.into_iter().chain(self.runner_notes);
+        let notes: Vec<Note> = urgent.chain(self.notes.into_values()).chain(self.silent).collect();
         let mut notes = notes::fold(&notes);
         if notes.len() > LINES_MAX {
             let left = notes.drain(LINES_MAX..).count();
@@ -492,7 +498,7 @@ impl Review {
                 ..AppliedChange::default()
             }));
         }
-        ApplyReply { changes, problems, notes, ..ApplyReply::default() }
+        ApplyReply { changes, problems, notes, losses, ..ApplyReply::default() }
     }
 }
 

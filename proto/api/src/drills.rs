@@ -194,6 +194,9 @@ pub struct DrillFix {
     pub action: String,
     /// One line of YAML, or a command. Words in capitals stand for the user's own values.
     pub line: String,
+    /// The name of the receiver, if `line` is the command that tests it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tested_receiver: Option<String>,
 }
 
 /// What drills do not prove, even if they pass. The command and the operator both say this.

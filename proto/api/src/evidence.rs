@@ -153,6 +153,9 @@ pub struct Explanation {
     /// What to do otherwise.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next_step: Option<String>,
+    /// The name of the probe, if `nextStep` is only to look at its runs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub next_step_probe: Option<String>,
     /// The latest second look with a finding of each prober. They stay when the alert resolves.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub second_looks: Vec<SecondLook>,

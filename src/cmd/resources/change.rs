@@ -14,7 +14,7 @@ use crate::cmd::shared::files::read_files;
 use crate::cmd::shared::parameters;
 use crate::render::output::{paint, print_err, print_error, print_lines, print_text};
 use crate::render::review_report::{self, ADVICE};
-use crate::{Fail, Outcome, exit};
+use crate::{Fail, Outcome, exit, last_release};
 
 pub(crate) async fn apply(api: &mut Api, args: ApplyArgs, output: Output) -> Outcome {
     let ApplyArgs { change, dry_run } = args;
@@ -65,9 +65,9 @@ pub(crate) async fn diff(api: &mut Api, args: ChangeArgs, output: Output) -> Out
                 Some(_) | None => print_text(&change.diff),
             }
         }
-        let losses =
-            reply.notes.iter().filter(|note| note.starts_with(probity_core::slo::losses::WARNING));
-        losses.for_each(|note| print_err!("{note}"));
+        for warning in reply.losses.iter().chain(last_release::losses(&reply)) {
+            print_err!("{warning}");
+        }
     }
     print_review(&reply, &args, output);
     let passed = review_of(&reply).is_some_and(|review| review.passed);

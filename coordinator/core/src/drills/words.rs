@@ -21,10 +21,12 @@ pub struct Fix {
     pub action: String,
     /// One line of YAML, or a command. Words in capitals stand for the user's own values.
     pub line: String,
+    /// The receiver, if `line` is the command that tests it.
+    pub tested_receiver: Option<String>,
 }
 
 fn fix(action: &str, line: impl Into<String>) -> Option<Fix> {
-    Some(Fix { action: action.to_owned(), line: line.into() })
+    Some(Fix { action: action.to_owned(), line: line.into(), tested_receiver: None })
 }
 
 fn set(place: &str, line: impl Into<String>) -> Option<Fix> {
@@ -164,17 +166,13 @@ fn broken_receiver(namespace: &str, finding: &DrillFinding) -> (String, Option<F
         |notified: &&DrillTold| matches!(notified.status(), Status::Broken | Status::Missing);
     let notified = finding.told.iter().find(is_broken).cloned().unwrap_or_default();
     let name = &notified.receiver;
-    let test = suggested::test_receiver(name, namespace);
-    if notified.status() == Status::Missing {
-        return (
-            format!("receiver {name} does not exist"),
-            fix("apply the receiver, then run", test),
-        );
-    }
-    (
-        format!("receiver {name} fails: {}", notified.error),
-        fix("correct the receiver, then run", test),
-    )
+    let (why, action) = if notified.status() == Status::Missing {
+        (format!("receiver {name} does not exist"), "apply the receiver, then run")
+    } else {
+        (format!("receiver {name} fails: {}", notified.error), "correct the receiver, then run")
+    };
+    let line = suggested::test_receiver(name, namespace);
+    (why, Some(Fix { action: action.to_owned(), line, tested_receiver: Some(name.clone()) }))
 }
 
 fn dead_end(finding: &DrillFinding) -> (String, Option<Fix>) {

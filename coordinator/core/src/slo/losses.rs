@@ -11,9 +11,6 @@ use crate::state::resource_change::{After, Change};
 use crate::state::{State, slos};
 use crate::table::path_key;
 
-/// Each note about dropped counts begins with these words.
-pub const WARNING: &str = "warning: this drops counts of ";
-
 /// The warnings for an SLO as it is after `change`. Other resources have none.
 pub fn notes(state: &State, change: &Change<'_>, slo: &Resource) -> Vec<Note> {
     let after = After { state, change };
@@ -26,7 +23,7 @@ pub fn notes(state: &State, change: &Change<'_>, slo: &Resource) -> Vec<Note> {
         let ledger = state.ledgers.get(&path_key([&old.namespace, &old.name]))?;
         let spec = new.iter().find(|new| new.name == old.name).and_then(slos::spec_of);
         let why = why(state, &get, ledger, spec)?;
-        Some(Note::new(WARNING, "SLO", &old.name, format!(": {why}")))
+        Some(Note::new("warning: this drops counts of ", "SLO", &old.name, format!(": {why}")))
     };
     let old = slos::objectives_of(state, &slo.namespace, &slo.name);
     old.filter(|(_, spec)| spec.group.is_none()).filter_map(note).collect()

@@ -1,6 +1,6 @@
 //! Starts, follows and aborts the drills of a Drill. The result is that of `probity drill`.
 
-use probity_api::{Drill, DrillOutcome, DrilledMode, Object, drill_caveats};
+use probity_api::{Drill, DrillFix, DrillOutcome, DrilledMode, Metadata, Object, drill_caveats};
 use probity_rpc::client::{Operator, request_id};
 use probity_rpc::v1::{AbortDrillRequest, StartDrillRequest};
 use tonic::Status;
@@ -60,7 +60,7 @@ fn show(progress: &mut Progress, drills: &[Object<Drill>]) {
     let mut modes = Vec::new();
     for Object { metadata, status, .. } in drills {
         let shown = status.modes.iter().filter(|mode| mode.outcome != DrillOutcome::NotShown);
-        modes.extend(shown.map(|mode| (&metadata.name, mode)));
+        modes.extend(shown.map(|mode| (metadata, mode)));
     }
     modes.sort_by_key(|(_, mode)| mode.outcome != DrillOutcome::Gap);
     progress.report = first_lines(modes.iter().map(|(probe, mode)| describe(probe, mode)));
@@ -79,37 +79,38 @@ fn show(progress: &mut Progress, drills: &[Object<Drill>]) {
 }
 
 /// A team that has only kubectl tests a receiver with an annotation.
-fn for_kubectl(command: &str) -> String {
-    match probity_proto::suggested::tested_receiver(command) {
-        Some((name, namespace)) => {
+fn for_kubectl(fix: &DrillFix, namespace: &str) -> String {
+    match &fix.tested_receiver {
+        Some(name) => {
             format!("kubectl annotate --overwrite pbreceiver {name} -n {namespace} {TEST}=$RANDOM")
         }
-        None => command.to_owned(),
+        None => fix.line.clone(),
     }
 }
 
-fn describe(probe: &str, mode: &DrilledMode) -> String {
-    let mut line = format!("{}: {probe}, {}", mode.outcome, mode.title);
+fn describe(probe: &Metadata, mode: &DrilledMode) -> String {
+    let mut line = format!("{}: {}, {}", mode.outcome, probe.name, mode.title);
     line.extend(mode.paged_seconds.map(|seconds| format!(", after {seconds:.0}s")));
     line.extend(mode.why.iter().map(|why| format!(", {why}")));
-    line.extend(mode.fix.iter().map(|fix| format!("; {}: {}", fix.action, for_kubectl(&fix.line))));
+    if let Some(fix) = &mode.fix {
+        line += &format!("; {}: {}", fix.action, for_kubectl(fix, &probe.namespace));
+    }
     line
 }
 
 #[cfg(test)]
 mod tests {
-    use probity_proto::suggested;
-
     use super::*;
 
     #[test]
     fn only_the_test_of_a_receiver_becomes_a_command_of_kubectl() {
-        let describe = suggested::describe_probe("web", "shop");
+        let plain = DrillFix { line: "timeout: 5s".to_owned(), ..DrillFix::default() };
+        let test = DrillFix { tested_receiver: Some("chat".to_owned()), ..plain.clone() };
 
         assert_eq!(
-            for_kubectl(&suggested::test_receiver("chat", "shop")),
+            for_kubectl(&test, "shop"),
             "kubectl annotate --overwrite pbreceiver chat -n shop probity.dev/test=$RANDOM"
         );
-        assert_eq!(for_kubectl(&describe), describe);
+        assert_eq!(for_kubectl(&plain, "shop"), "timeout: 5s");
     }
 }

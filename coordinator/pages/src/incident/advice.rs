@@ -3,7 +3,6 @@
 
 use maud::{Markup, html};
 use probity_api::Explanation;
-use probity_proto::suggested;
 use probity_proto::text::printable;
 
 use super::view::Incident;
@@ -27,7 +26,7 @@ pub(super) fn advice(view: &Incident) -> Markup {
     let began_here = view.episode.status.incident == view.number();
     let next_step = words.and_then(|words| words.next_step.as_deref());
     // The page shows the runs itself, so it needs no command for them.
-    let shows_runs = next_step.and_then(suggested::described_probe).is_some();
+    let shows_runs = words.is_some_and(|words| words.next_step_probe.is_some());
     let probe = view.probe.as_ref().filter(|_| shows_runs).map(|probe| &probe.metadata);
     let next_step = next_step.filter(|_| probe.is_none());
     html! {

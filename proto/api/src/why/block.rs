@@ -1,7 +1,6 @@
 //! Collects the steps of the explanation from a probe and its alerts.
 
 use probity_proto::reason::Class;
-use probity_proto::suggested::described_probe;
 
 use super::alert::{AlertStep, find_condition};
 use crate::alerts::AlertState;
@@ -66,9 +65,9 @@ impl Why {
         });
         // The user is already reading the output of this command.
         for words in why.alerts.iter_mut().filter_map(|alert| alert.explanation.as_mut()) {
-            words
-                .next_step
-                .take_if(|step| described_probe(step).is_some_and(|probe| probe == name));
+            if words.next_step_probe.as_deref() == Some(name.as_str()) {
+                words.next_step = None;
+            }
         }
         why.with_probe(probe, target)
     }

@@ -102,11 +102,16 @@ fn facts_of_a_past_alert_are_not_shown_as_current() {
 
 #[test]
 fn probe_does_not_name_its_own_description_as_the_next_step() {
-    for (step, is_shown) in [
-        ("`probity describe probe shop -n default` shows the runs", false),
-        ("follow https://wiki.test/shop", true),
+    for (step, runs_of, is_shown) in [
+        ("`probity describe probe shop -n default` shows the runs", Some("shop"), false),
+        ("`probity describe probe db -n default` shows the runs", Some("db"), true),
+        ("follow https://wiki.test/shop", None, true),
     ] {
-        let explanation = Some(Explanation { next_step: Some(step.into()), ..Default::default() });
+        let explanation = Some(Explanation {
+            next_step: Some(step.into()),
+            next_step_probe: runs_of.map(String::from),
+            ..Default::default()
+        });
         let alert = AlertStep { state: AlertState::Firing, explanation, ..Default::default() };
 
         let rows = texts(&Why::of_probe(&probe(), None, vec![alert]));

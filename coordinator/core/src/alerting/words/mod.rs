@@ -70,6 +70,8 @@ pub struct Words {
     pub rollback: Option<String>,
     /// What to do otherwise. Empty if nothing is left to do.
     pub next_step: String,
+    /// The probe, if `next_step` is only to look at its runs.
+    pub next_step_probe: Option<String>,
     /// The outage that the words describe.
     pub outage: Option<Outage>,
     /// What the probers saw: now if the runs fail, otherwise when the alert fired.
@@ -107,6 +109,7 @@ pub fn in_time_zone(state: &State, episode: &EpisodeRecord, zone: LocalTime<'_>)
     }
     if let Some(next_step) = own.get(NEXT_STEP) {
         (words.next_step, words.rollback) = (next_step.clone(), None);
+        words.next_step_probe = None;
     }
     if let Some(outage) = outage {
         say_status(&mut words, episode, &outage, &unrecovered, state, zone);
@@ -231,6 +234,7 @@ fn from_evidence(
         headline,
         facts,
         rollback,
+        next_step_probe: if runbook.is_some() { None } else { parts.next_step_probe },
         next_step: runbook.map_or(parts.next_step, |url| format!("follow {url}")),
         observed: observed.cloned().map(|observed| finding::with_stored(observed, stored)),
         finding,

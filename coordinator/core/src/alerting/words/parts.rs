@@ -1,5 +1,6 @@
 //! The parts of the words about a problem, and how they are put together.
 
+use probity_proto::suggested;
 use probity_proto::v1::{Observed, Reason};
 
 use super::zones;
@@ -19,11 +20,19 @@ pub(super) struct Parts {
     pub(super) why: String,
     /// What the person who gets the alert should do.
     pub(super) next_step: String,
+    /// The probe, if the next step is only to look at its runs.
+    pub(super) next_step_probe: Option<String>,
     /// Where the problem is not seen: `It works from office`.
     pub(super) elsewhere: String,
 }
 
 impl Parts {
+    /// Makes a look at a probe the next step. `shown` says what the reader finds there.
+    pub(super) fn pointing_at(self, probe: &str, namespace: &str, shown: &str) -> Parts {
+        let next_step = format!("`{}` shows {shown}", suggested::describe_probe(probe, namespace));
+        Parts { next_step, next_step_probe: Some(probe.to_owned()), ..self }
+    }
+
     pub(super) fn of_state(subject: &str, state: &str) -> Parts {
         let (present, past) = (format!("{subject} is {state}"), format!("{subject} was {state}"));
         Parts { present, past, ..Parts::default() }

@@ -4,11 +4,11 @@ use probity_proto::check::CheckName;
 use probity_proto::last_release::sentences;
 use probity_proto::text::printable;
 use probity_proto::times::{LocalTime, duration, exact};
+use probity_proto::units;
 use probity_proto::v1::alert_evidence::{
     Blind, Burn, Certificate, MemberSilent, PastOutage, Problem, Slow, StateDiffers, TargetsHeld,
 };
 use probity_proto::v1::*;
-use probity_proto::{suggested, units};
 
 use super::parts::{Parts, reasons};
 use super::{clock, copies, doubt, down, overload, warning, zones};
@@ -57,19 +57,19 @@ pub(super) fn describe(
     let (namespace, name) = (&episode.namespace, episode.source().label().1);
     let (subject, now) =
         (subject(episode), state.map_or(episode.fired_at_us, |s| s.calendar().date_us(s.now())));
-    let show_runs = format!("`{}` shows the runs", suggested::describe_probe(name, namespace));
+    let show_runs = |parts: Parts| parts.pointing_at(name, namespace, "the runs");
     let observed = evidence.observed.clone().unwrap_or_default();
     let present = match &evidence.problem {
         Some(Problem::Down(_)) => {
             let parts = down::describe(episode, &subject, outage, state, &observed, zone);
-            let next_step = if parts.next_step.is_empty() { show_runs } else { parts.next_step };
-            return Parts { next_step, ..parts }.in_zones(&observed);
+            let parts = if parts.next_step.is_empty() { show_runs(parts) } else { parts };
+            return parts.in_zones(&observed);
         }
         Some(Problem::Slow(counted)) => {
-            return slow(&subject, counted, show_runs).in_zones(&observed);
+            return show_runs(slow(&subject, counted)).in_zones(&observed);
         }
         Some(Problem::Certificate(c)) => return certificate(&subject, c, now, zone),
-        Some(Problem::CommandWarning(runs)) => return command_warning(&subject, runs, show_runs),
+        Some(Problem::CommandWarning(runs)) => return show_runs(command_warning(&subject, runs)),
         Some(Problem::Burn(b)) => {
             return burn(episode, b, &observed, state, zone).in_zones(&observed);
         }
@@ -160,7 +160,7 @@ fn percent(part: u64, whole: u64) -> u64 {
     scaled(100, part, whole.max(1)).clamp(1, 100)
 }
 
-fn slow(subject: &str, counted: &Slow, next_step: String) -> Parts {
+fn slow(subject: &str, counted: &Slow) -> Parts {
     let rule = counted.rule.unwrap_or_default();
     let (limit, window) = (exact(rule.limit_us), duration(rule.window_us));
     let allowed = units::decimal(100_000u64.saturating_sub(rule.percentile_milli.into()), 1_000);
@@ -168,17 +168,15 @@ fn slow(subject: &str, counted: &Slow, next_step: String) -> Parts {
     Parts {
         extent: format!("{share} % of the runs in the last {window} took longer than {limit}"),
         outlook: format!("{} of {} runs; {allowed} % are allowed", counted.slow, counted.runs),
-        next_step,
         ..Parts::of_state(subject, "slow")
     }
 }
 
-fn command_warning(subject: &str, runs: &WarningRuns, next_step: String) -> Parts {
+fn command_warning(subject: &str, runs: &WarningRuns) -> Parts {
     Parts {
         present: format!("{subject} warns"),
         past: format!("{subject} warned"),
         extent: printable(&runs.message).into_owned(),
-        next_step,
         ..Parts::default()
     }
 }
@@ -267,14 +265,15 @@ fn burn(
             )
         }
     };
-    let next_step = match probe.is_empty() {
-        true => format!("`probity slo explain {} -n {namespace}` shows the numbers", episode.slo),
-        false => format!("`{}` shows the failed runs", suggested::describe_probe(probe, namespace)),
-    };
     let doubt = state.and_then(|state| doubt::of(state, episode));
     let why = if doubt.is_some() && why.is_empty() { IMPOSSIBLE.to_owned() } else { why };
     let outlook = doubt.or_else(|| budget(state?, episode, zone)).unwrap_or_default();
-    Parts { extent, outlook, why, next_step, ..Parts::of_state(&b.service, problem) }
+    let parts = Parts { extent, outlook, why, ..Parts::of_state(&b.service, problem) };
+    if !probe.is_empty() {
+        return parts.pointing_at(probe, namespace, "the failed runs");
+    }
+    let explain = format!("probity slo explain {} -n {namespace}", episode.slo);
+    Parts { next_step: format!("`{explain}` shows the numbers"), ..parts }
 }
 
 /// Says how long the error budget lasts at the present rate.
@@ -326,8 +325,7 @@ fn blind(namespace: &str, Blind { checks, examples, .. }: &Blind) -> Parts {
         parts.outlook = format!("{} ({}: {})", parts.outlook, name.probe, example.error);
     }
     if examples.iter().any(|example| example.cause() != BlindCause::NoProber) {
-        parts.next_step =
-            format!("`{}` shows its probers and runs", suggested::describe_probe(first, namespace));
+        return parts.pointing_at(first, namespace, "its probers and runs");
     }
     parts
 }
