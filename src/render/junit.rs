@@ -3,8 +3,12 @@
 //! An unknown result is an error and not a skipped test, because CI systems show skipped tests as a
 //! success (rule R15).
 
+use std::time::Duration;
+
 use jiff::Timestamp;
+use jiff::tz::Offset;
 use probity_proto::text::printable;
+use quick_junit::{NonSuccessKind, Report, Rfc3339Timestamp, TestCase, TestCaseStatus, TestSuite};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CaseResult {
@@ -26,21 +30,22 @@ pub(crate) struct Case {
     pub(crate) details: Vec<String>,
 }
 
-impl Case {
-    fn xml(&self) -> String {
-        let [class, name, message] = [&self.class, &self.name, &self.message].map(|t| escape(t));
-        let text = self.details.iter().fold(message.clone(), |all, l| all + "\n" + &escape(l));
-        let content = match self.result {
-            CaseResult::Passed => format!("<system-out>{text}</system-out>"),
-            CaseResult::Failed => format!("<failure message=\"{message}\">{text}</failure>"),
-            CaseResult::Unknown => format!("<error message=\"{message}\">{text}</error>"),
-            CaseResult::Skipped => format!("<skipped message=\"{message}\"/>"),
+impl From<&Case> for TestCase {
+    fn from(case: &Case) -> TestCase {
+        let mut status = match case.result {
+            CaseResult::Passed => TestCaseStatus::success(),
+            CaseResult::Failed => TestCaseStatus::non_success(NonSuccessKind::Failure),
+            CaseResult::Unknown => TestCaseStatus::non_success(NonSuccessKind::Error),
+            CaseResult::Skipped => TestCaseStatus::skipped(),
         };
-        format!(
-            "    <testcase classname=\"{class}\" name=\"{name}\" time=\"{:.3}\">\n      \
-             {content}\n    </testcase>\n",
-            self.seconds
-        )
+        let text = clean_lines(std::iter::once(&case.message).chain(&case.details));
+        status.set_message(clean(&case.message)).set_description(&text);
+        let mut test = TestCase::new(clean(&case.name), status);
+        test.set_classname(clean(&case.class)).set_time(duration(case.seconds));
+        if case.result == CaseResult::Passed {
+            test.set_system_out(text);
+        }
+        test
     }
 }
 
@@ -56,33 +61,31 @@ pub(crate) struct Suite<'s> {
 
 impl Suite<'_> {
     pub(crate) fn xml(&self) -> String {
-        let count = |wanted| self.cases.iter().filter(|case| case.result == wanted).count();
-        let totals = format!(
-            r#"name="{}" tests="{}" failures="{}" errors="{}" time="{:.3}""#,
-            escape(self.name),
-            self.cases.len(),
-            count(CaseResult::Failed),
-            count(CaseResult::Unknown),
-            self.seconds,
-        );
-        let mut out = format!(
-            "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites {totals}>\n  \
-             <testsuite {totals} skipped=\"{}\" timestamp=\"{}\">\n    <properties>\n",
-            count(CaseResult::Skipped),
-            self.started.strftime("%Y-%m-%dT%H:%M:%S"),
-        );
-        for (name, value) in &self.properties {
-            out += &format!("      <property name=\"{name}\" value=\"{}\"/>\n", escape(value));
-        }
-        out += "    </properties>\n";
-        out.extend(self.cases.iter().map(Case::xml));
-        let log: String = self.log.iter().map(|line| escape(line) + "\n").collect();
-        out + &format!("    <system-out>{log}</system-out>\n  </testsuite>\n</testsuites>\n")
+        let mut suite = TestSuite::new(clean(self.name));
+        suite.timestamp = Rfc3339Timestamp::new(self.started, Offset::UTC).ok();
+        suite
+            .set_time(duration(self.seconds))
+            .add_properties(
+                self.properties.iter().map(|(name, text)| (name.to_string(), clean(text))),
+            )
+            .add_test_cases(self.cases.iter().map(TestCase::from))
+            .set_system_out(clean_lines(&self.log));
+        let mut report = Report::new(clean(self.name));
+        report.set_time(duration(self.seconds)).add_test_suite(suite);
+        report.to_string().expect("writing into memory cannot fail")
     }
 }
 
-/// Escapes text for an element or an attribute. XML has no way to write most control characters.
-fn escape(text: &str) -> String {
-    let text = printable(text).replace(['\u{fffe}', '\u{ffff}'], "\u{fffd}");
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
+/// A negative time, which the clocks of two hosts can give, counts as 0.
+fn duration(seconds: f64) -> Duration {
+    Duration::try_from_secs_f64(seconds).unwrap_or_default()
+}
+
+/// Shows the characters that XML cannot contain, or that a terminal would interpret.
+fn clean(text: &str) -> String {
+    printable(text).replace(['\u{fffe}', '\u{ffff}'], "\u{fffd}")
+}
+
+fn clean_lines<'a>(lines: impl IntoIterator<Item = &'a String>) -> String {
+    Vec::from_iter(lines.into_iter().map(|line| clean(line))).join("\n")
 }
