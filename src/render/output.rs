@@ -11,6 +11,7 @@ use probity_proto::text::{is_active, json_safe, printable};
 use probity_server::log;
 use serde_json::Value;
 use tokio_util::sync::CancellationToken;
+use unicode_width::UnicodeWidthStr;
 
 use crate::args::Format;
 
@@ -59,20 +60,21 @@ impl Line {
     }
 }
 
+/// The colour of a word that names a state.
+fn colour_of(word: &str) -> Option<&'static str> {
+    match word.trim().to_ascii_lowercase().as_str() {
+        "up" | "good" | "ok" | "passed" | "inactive" | "resolved" | "yes" | "leader" | "undone"
+        | "recovered" => Some("32"),
+        "down" | "bad" | "firing" | "failed" | "missed" | "injected" => Some("31"),
+        "unknown" | "no data" | "degraded" | "pending" | "cooling down" | "aborted"
+        | "inconclusive" | "no" => Some("33"),
+        _ => None,
+    }
+}
+
 /// Colours a word that names a state. Other words do not change.
 pub(crate) fn paint(word: &str) -> Line {
-    let code = match word.trim() {
-        "up" | "good" | "ok" | "passed" | "PASSED" | "inactive" | "resolved" | "yes" | "leader" => {
-            "32"
-        }
-        "down" | "bad" | "firing" | "failed" | "FAILED" | "missed" | "INJECTED" | "DOWN"
-        | "FIRING" => "31",
-        "unknown" | "pending" | "cooling down" | "aborted" | "ABORTED" | "inconclusive"
-        | "INCONCLUSIVE" | "no" => "33",
-        "UNDONE" | "RECOVERED" | "RESOLVED" => "32",
-        _ => return word.into(),
-    };
-    Line::from(word).coloured(code)
+    colour_of(word).map_or_else(|| word.into(), |code| Line::from(word).coloured(code))
 }
 
 /// A bar of `=` characters that is `columns` wide.
@@ -82,6 +84,23 @@ pub(crate) fn bar(columns: usize) -> Line {
 
 /// A column of a table: its header, and how to make the cell of an item.
 pub(crate) type Column<T> = (&'static str, fn(&T) -> String);
+
+/// The columns whose cells are states. Other cells get no colour, because a probe can be named
+/// `down`.
+const STATE_COLUMNS: &[&str] = &[
+    "ALERTS",
+    "ALIVE",
+    "AVAILABLE",
+    "LAST RUN",
+    "OUTCOME",
+    "RESULT",
+    "ROLE",
+    "SAYS",
+    "STATE",
+    "STATUS",
+    "SUPPORTED",
+    "VERDICT",
+];
 
 /// A table with aligned columns. The last column is not padded.
 pub(crate) struct Table {
@@ -114,31 +133,30 @@ impl Table {
     }
 
     pub(crate) fn lines(&self) -> Vec<Line> {
-        let columns = self.rows.iter().map(Vec::len).max().unwrap_or(0);
-        let widths: Vec<usize> = (0..columns)
-            .map(|c| {
-                self.rows
-                    .iter()
-                    .filter_map(|r| r.get(c))
-                    .map(|cell| cell.chars().count())
-                    .max()
-                    .unwrap_or(0)
-            })
-            .collect();
-        self.rows
-            .iter()
-            .map(|row| {
-                let mut line = Line::default();
-                for (c, cell) in row.iter().enumerate() {
-                    line = line.then(paint(cell));
-                    if c + 1 < row.len() {
-                        let pad = widths[c].saturating_sub(cell.chars().count()) + 2;
-                        line = line.then(" ".repeat(pad));
-                    }
+        self.lines_with(paint)
+    }
+
+    fn lines_with(&self, paint: fn(&str) -> Line) -> Vec<Line> {
+        let mut widths = vec![0; self.rows.iter().map(Vec::len).max().unwrap_or(0)];
+        for row in &self.rows {
+            for (width, cell) in widths.iter_mut().zip(row) {
+                *width = cell.width().max(*width);
+            }
+        }
+        let header = &self.rows[0];
+        let is_state =
+            |c| header.get(c).is_some_and(|name: &String| STATE_COLUMNS.contains(&&**name));
+        let line = |row: &Vec<String>| {
+            let mut line = Line::default();
+            for (c, cell) in row.iter().enumerate() {
+                line = line.then(if is_state(c) { paint(cell) } else { cell.into() });
+                if c + 1 < row.len() {
+                    line = line.then(" ".repeat(widths[c] - cell.width() + 2));
                 }
-                line
-            })
-            .collect()
+            }
+            line
+        };
+        self.rows.iter().map(line).collect()
     }
 }
 
@@ -282,6 +300,29 @@ mod tests {
         let mut table = Table::new(&["A", "LONGER"]);
         table.row(["xyz".to_owned(), "1".to_owned()]);
         assert_eq!(table.lines(), ["A    LONGER", "xyz  1"].map(Line::from));
+    }
+
+    #[test]
+    fn columns_align_by_the_width_on_a_screen() {
+        let mut table = Table::new(&["NAME", "X"]);
+        for name in ["商店首页", "Ko\u{308}ln"] {
+            table.row([name.to_owned(), "1".to_owned()]);
+        }
+
+        assert_eq!(
+            table.lines(),
+            ["NAME      X", "商店首页  1", "Ko\u{308}ln      1"].map(Line::from)
+        );
+    }
+
+    #[test]
+    fn state_is_painted_and_an_equal_name_is_not() {
+        let mut table = Table::new(&["PROBE", "STATUS"]);
+        table.row(["down".to_owned(), "down".to_owned()]);
+
+        let lines = table.lines_with(|word| format!("<{word}>").into());
+
+        assert_eq!(lines[1], Line::from("down   <down>"));
     }
 
     const HOSTILE: &str = "a\u{1b}]0;owned\u{7}\u{9b}31m\u{202e}b\r\nc";
