@@ -24,7 +24,7 @@ const USED_ACROSS_GROUPS: &[(&str, &str)] = &[
     ("alerts/silence.rs", "resources"),
     ("chaos/gameday.rs", "resources"),
     ("cluster/members.rs", "render"),
-    ("resources/get.rs", "access alerts"),
+    ("resources/get.rs", "access"),
     ("servers/server.rs", "chaos client cluster"),
     ("slo.rs", "resources"),
     ("up/newer_changes.rs", "cluster resources"),
