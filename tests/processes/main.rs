@@ -9,7 +9,7 @@ mod game_days;
 mod harness;
 mod limits;
 mod nemesis;
+mod openapi;
 mod probes;
 mod server;
 mod slos;
-mod surface;

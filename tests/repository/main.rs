@@ -8,4 +8,5 @@ mod generated;
 mod manual;
 mod oddities;
 mod references;
+mod rpcs;
 mod skips;

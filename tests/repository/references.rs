@@ -1,4 +1,4 @@
-//! Generates docs/reference/metrics.md and docs/reference/commands.md.
+//! Generates metrics.md, commands.md and openapi.json in docs/reference/.
 //!
 //! `PROBITY_WRITE=1 cargo test --test repository references` writes the pages. Without
 //! `PROBITY_WRITE`, the tests fail if a page is outdated.
@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use clap::{Arg, Command};
 use probity_coordinator::{LEADER_METRICS, MEMBER_METRICS};
 use probity_server::metrics::{Definition, MetricType};
+use serde_json::Value;
 
 use crate::generated::check;
 
@@ -78,6 +79,33 @@ fn names_of_metrics_are_unique_and_only_counters_end_with_total() {
     for Definition { name, kind, .. } in EXPORTERS.iter().flat_map(|(.., metrics)| *metrics) {
         assert!(names.insert(name), "{name} is defined twice");
         assert_eq!(name.ends_with("_total"), matches!(kind, MetricType::Counter), "{name}");
+    }
+}
+
+/// Deeper values of the OpenAPI document stay on one line, so a diff has one line for each field.
+const OPENED_LEVELS: usize = 5;
+
+#[test]
+fn file_has_the_openapi_document() {
+    let text = format_json(&probity_coordinator::openapi_document(), 0) + "\n";
+
+    check("docs/reference/openapi.json", &text, "references");
+}
+
+fn format_json(value: &Value, level: usize) -> String {
+    match value {
+        Value::Object(fields) if level < OPENED_LEVELS && !fields.is_empty() => {
+            let indent = "  ".repeat(level);
+            let lines = fields.iter().map(|(key, inner)| {
+                format!(
+                    "{indent}  {}: {}",
+                    Value::from(key.as_str()),
+                    format_json(inner, level + 1)
+                )
+            });
+            format!("{{\n{}\n{indent}}}", Vec::from_iter(lines).join(",\n"))
+        }
+        other => other.to_string(),
     }
 }
 

@@ -13,7 +13,7 @@ full_real_time=(all-units stored-data prober host-faults processes)
 # Scripts in real time, with and without a browser.
 full_browser=(first-hour pages daily-work whole-setup logins behind-nginx runner)
 full_waiting=(operator burn-alerts traces alert-sources alertmanager blackbox toxiproxy
-    odd-servers receivers)
+    odd-servers receivers manual)
 full_cheap=(style repository custom-resources examples)
 system_waiting=(real-weather quiet-hour soak)
 system_alone=(deny more-seeds new-seeds fuzz upgrade bad-days game-day-kills differences vm
@@ -153,6 +153,7 @@ step_examples() {
     "$PROBITY" validate "${files[@]/#/--file=}"
     with promtool promtool check rules deploy/dashboards/alerts.yaml
 }
+step_manual() { with "python3 ip curl" tests/manual/run; }
 step_pages() { with chromedriver tests/pages/run; }
 step_daily_work() { with chromedriver tests/pages/daily_work; }
 step_first_hour() { with chromedriver tests/pages/first_hour; }

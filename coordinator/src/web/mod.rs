@@ -30,7 +30,7 @@ mod live;
 mod login;
 mod memo;
 pub(crate) mod metrics;
-mod openapi;
+pub(crate) mod openapi;
 mod packed;
 mod pages;
 mod past;

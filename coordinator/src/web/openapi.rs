@@ -39,7 +39,7 @@ pub(super) async fn serve(State(shared): State<Shared>, request: HeaderMap) -> i
     ([(header::CONTENT_TYPE, "application/json")], document.response(&request))
 }
 
-fn document() -> Value {
+pub fn document() -> Value {
     let mut settings = SchemaSettings::draft2020_12();
     settings.definitions_path = "/components/schemas".into();
     let mut bodies = settings.clone().for_deserialize().into_generator();

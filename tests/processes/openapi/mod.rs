@@ -1,27 +1,20 @@
-//! Checks real answers against the OpenAPI document that the coordinator serves.
+//! Checks real responses against the OpenAPI document that the coordinator serves.
+
+mod system;
 
 use serde_json::{Value, json};
 
-use super::Lines;
-use super::system::{Site, System};
+use system::System;
 
 const JSON: &str = "application/json";
 
-/// Asserts that the document has each route of the API that `routes` lists, and describes the
-/// answer of each of its own routes. The system must have had a game day.
-pub(super) fn assert_describes(system: &System, routes: &Lines) {
-    let document = system.get(Site::Coordinator, "/api/v1/openapi.json");
+#[test]
+fn document_describes_the_response_of_each_route() {
+    let system = &System::start();
+    let document = system.get("/api/v1/openapi.json");
     let paths = document["paths"].as_object().expect("paths");
-    for line in routes.iter().filter(|line| !line.contains(['?', '.'])) {
-        if let ["Coordinator", method, path] = line.split(' ').collect::<Vec<_>>()[..]
-            && path.starts_with("/api/")
-        {
-            let mut fitting = paths.iter().filter(|(template, _)| fits(template, path));
-            assert!(fitting.any(|(_, item)| item[method.to_lowercase()].is_object()), "{line}");
-        }
-    }
     let check = |operation: &Value, method: &str, path: &str, body: &str, expected: u16| {
-        let (status, answer) = system.request(Site::Coordinator, method, path, body);
+        let (status, answer) = system.request(method, path, body);
         assert_eq!(status, expected, "{method} {path}: {answer}");
         let responses = &operation["responses"];
         let response = responses.get(status.to_string()).unwrap_or(&responses["default"]);
@@ -53,16 +46,6 @@ pub(super) fn assert_describes(system: &System, routes: &Lines) {
     }
 }
 
-/// Whether a path has the segments of a template, in which `{name}` stands for any segment.
-fn fits(template: &str, path: &str) -> bool {
-    let [wanted, found] = [template, path].map(|text| text.split('/').collect::<Vec<_>>());
-    wanted.len() == found.len()
-        && wanted
-            .iter()
-            .zip(found)
-            .all(|(wanted, found)| wanted.starts_with('{') || *wanted == found)
-}
-
 /// The paths for a template such as `/api/v1/probes/{namespace}/{name}`: one for each object.
 fn examples(system: &System, template: &str) -> Vec<String> {
     let Some((start, _)) = template.split_once("/{") else { return vec![template.to_owned()] };
@@ -71,7 +54,7 @@ fn examples(system: &System, template: &str) -> Vec<String> {
         "budget" | "compliance" | "sensitivity" | "verification" => "slos",
         kind => kind,
     };
-    let list = system.get(Site::Coordinator, &format!("/api/v1/{kind}"));
+    let list = system.get(&format!("/api/v1/{kind}"));
     let objects = list["items"].as_array().expect(start).iter();
     let path = |object: &Value| {
         let names = ["namespace", "name"].map(|key| object["metadata"][key].as_str());

@@ -3,10 +3,8 @@
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::path::PathBuf;
 use std::sync::Arc;
 
-use probity_rpc::pki::PROBER_HOST;
 use probity_rpc::tls::TlsFiles;
 use serde_json::Value;
 
@@ -14,49 +12,29 @@ use crate::harness::{
     Client, Cluster, PATIENCE, Recorder, Server, free_ports, quick_slo, wait_for,
 };
 
-/// The HTTP ports of the system.
-#[derive(Debug, Clone, Copy)]
-pub(super) enum Site {
-    Coordinator,
-    StatusPage,
-    Prober,
-}
-
 pub(super) struct System {
     _servers: (Cluster, Server),
     dir: tempfile::TempDir,
-    pub(super) admin: Client,
-    /// The ports of each `Site`, then those of gRPC and of the fault proxy, then a closed port.
-    ports: Vec<u16>,
+    admin: Client,
+    http_port: u16,
 }
 
 impl System {
     pub(super) fn start() -> System {
         probity_rpc::crypto::install();
-        let (dir, ports) = (tempfile::tempdir().expect("a directory"), free_ports(6));
-        let [http, public, prober, proxy, closed] =
-            [0, 1, 2, 4, 5].map(|i| format!("127.0.0.1:{}", ports[i]));
+        let (dir, ports) = (tempfile::tempdir().expect("a directory"), free_ports(4));
+        let [http, proxy, closed] = [0, 2, 3].map(|i| format!("127.0.0.1:{}", ports[i]));
         let (at, pager) = (dir.path().display().to_string(), Recorder::start().address.to_string());
-        let write = |name: &str, text: &str| {
-            std::fs::write(dir.path().join(name), text).expect("a file");
-            format!("{at}/{name}")
-        };
-        write("targets.json", &format!(r#"[{{"targets": ["{closed}"], "labels": {{"a": "b"}}}}]"#));
-        let blackbox = write("blackbox.yml", "modules: {tcp: {prober: tcp}}\n");
-        let coordinator = format!(
-            "targetsDir: {at}\n\
-             statusPage: {{listen: '{public}', title: Shop, services: [{{name: Web, probes: \
-             [default/web]}}, {{name: Mail, probes: [default/broken]}}]}}\n"
-        );
+        let targets = format!(r#"[{{"targets": ["{closed}"], "labels": {{"a": "b"}}}}]"#);
+        std::fs::write(dir.path().join("targets.json"), targets).expect("a file");
         let prober = format!(
-            "listen: {{http: '{prober}'}}\nlabels: {{zone: a}}\n\
-             faults: {{allow: [proxy.*]}}\nblackbox: {{config: {blackbox}}}\n\
+            "labels: {{zone: a}}\nfaults: {{allow: [proxy.*]}}\n\
              proxies: [{{name: web, listen: '{proxy}', upstream: '{pager}'}}]\n"
         );
         let cluster = Cluster::builder(dir.path())
-            .ports(&[ports[3], ports[0]])
+            .ports(&[ports[1], ports[0]])
             .tls(&["--prober", "e1"])
-            .config(&coordinator)
+            .config(&format!("targetsDir: {at}\n"))
             .start();
         let prober = cluster.prober("e1", &prober);
         let admin = cluster.client.clone();
@@ -68,7 +46,7 @@ impl System {
         // The alert must still cool down when the game day has seen its ten good runs.
         let slo = slo.replace("short: 5s", "short: 10s");
         admin.apply(dir.path(), &format!("{resources}---\n{slo}"));
-        let system = System { _servers: (cluster, prober), dir, admin, ports };
+        let system = System { _servers: (cluster, prober), dir, admin, http_port: ports[0] };
         system.act();
         system
     }
@@ -87,46 +65,37 @@ impl System {
         for action in actions {
             wait_for(&action.join(" "), || (self.admin.run(action).code == 0).then_some(()));
         }
-    }
-
-    /// An address that refuses connections.
-    pub(super) fn closed_address(&self) -> String {
-        format!("127.0.0.1:{}", self.ports[5])
-    }
-
-    /// The file with all resources.
-    pub(super) fn resources(&self) -> PathBuf {
-        self.dir.path().join("applied.yaml")
+        self.admin
+            .wait_json("web", &["get", "probe", "web"], |web| web["status"]["verdict"] == "up");
+        // On a busy host, a game day can end before its fault begins.
+        wait_for("a game day with a fault", || {
+            self.admin.run(&["gameday", "run", "outage", "--yes"]);
+            self.get("/api/v1/faults")["items"].get(0).map(drop)
+        });
+        // The status has the fields of a halt only while it lasts.
+        assert_eq!(self.admin.run(&["halt"]).code, 0);
     }
 
     /// Sends one request as the admin. Returns the status and the body.
-    pub(super) fn request(
-        &self,
-        site: Site,
-        method: &str,
-        path: &str,
-        body: &str,
-    ) -> (u16, String) {
-        let mut tcp = TcpStream::connect(("127.0.0.1", self.ports[site as usize])).expect("a port");
+    pub(super) fn request(&self, method: &str, path: &str, body: &str) -> (u16, String) {
+        let mut tcp = TcpStream::connect(("127.0.0.1", self.http_port)).expect("a port");
         tcp.set_read_timeout(Some(PATIENCE)).expect("a time limit");
         let request = format!(
             "{method} {path} HTTP/1.0\r\nhost: localhost\r\ncontent-type: application/json\r\n\
              content-length: {}\r\n\r\n{body}",
             body.len()
         );
-        let name = match site {
-            Site::StatusPage => return exchange(&mut tcp, &request),
-            Site::Coordinator => "127.0.0.1",
-            Site::Prober => PROBER_HOST,
-        };
         let mut config = TlsFiles::new(self.dir.path().join("tls/me")).client().expect("files");
         config.alpn_protocols.clear();
-        let tls = rustls::ClientConnection::new(Arc::new(config), name.try_into().expect("a name"));
+        let tls = rustls::ClientConnection::new(
+            Arc::new(config),
+            "127.0.0.1".try_into().expect("a name"),
+        );
         exchange(&mut rustls::StreamOwned::new(tls.expect("a client"), tcp), &request)
     }
 
-    pub(super) fn get(&self, site: Site, path: &str) -> Value {
-        let (status, body) = self.request(site, "GET", path, "");
+    pub(super) fn get(&self, path: &str) -> Value {
+        let (status, body) = self.request("GET", path, "");
         serde_json::from_str(&body).ok().filter(|_| status == 200).unwrap_or_default()
     }
 }
