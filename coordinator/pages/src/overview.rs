@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 use probity_api::{
-    AlertState, HealthReason, HealthState, Metadata, Object, Probe, Problem, Status,
+    AlertState, HealthReason, HealthState, Metadata, Object, Probe, Problem,
 };
 
 use crate::attention::{down_word, is_job, outage};
