@@ -78,7 +78,7 @@ impl System {
 
     /// Sends one request as the admin. Returns the status and the body.
     pub(super) fn request(&self, method: &str, path: &str, body: &str) -> (u16, String) {
-        let mut tcp = TcpStream::connect(("127.0.0.1", self.http_port)).expect("a port");
+        let tcp = TcpStream::connect(("127.0.0.1", self.http_port)).expect("a port");
         tcp.set_read_timeout(Some(PATIENCE)).expect("a time limit");
         let request = format!(
             "{method} {path} HTTP/1.0\r\nhost: localhost\r\ncontent-type: application/json\r\n\
