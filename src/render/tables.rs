@@ -169,7 +169,7 @@ const PROBES: Layout<Probe> = Layout {
         ("PROBE", name),
         ("KIND", |p| cell(&p.status.kind)),
         ("TARGET", |p| cell(&p.status.target)),
-        ("STATUS", |p| cell(p.status.health.state.label())),
+        ("STATUS", |p| cell(&p.status.health.state)),
         ("GOOD", |p| cell(p.status.runs.good)),
         ("BAD", |p| cell(p.status.runs.bad)),
         ("MISSED", |p| cell(p.status.runs.missed.values().sum::<u64>())),
@@ -422,13 +422,13 @@ mod tests {
         })];
         let table = [
             "PROBE  KIND  TARGET  STATUS  GOOD  BAD  MISSED  LAST",
-            "web    http  h       Up      3     0    1       2.0 ms",
+            "web    http  h       up      3     0    1       2.0 ms",
         ];
         assert_eq!(PROBES.lines(&probes, Extras::default()), table.map(Line::from));
         let wide = [
             "NAMESPACE  PROBE  KIND  TARGET  STATUS  GOOD  BAD  MISSED  LAST    SINCE  \
              MISSED BECAUSE  PROBERS  LABELS",
-            "shop       web    http  h       Up      3     0    1       2.0 ms  -      \
+            "shop       web    http  h       up      3     0    1       2.0 ms  -      \
              prober_off=1    3        team=a",
         ];
         let extras = Extras { namespace: true, wide: true };

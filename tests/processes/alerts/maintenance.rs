@@ -87,7 +87,7 @@ fn recurring_maintenance_is_planned_and_a_paused_probe_does_not_run() {
     let status = client.wait_json("the pause", &["status"], paused);
     assert_account(&status);
     let probes = client.run(&["get", "probes"]);
-    assert!(probes.out.contains("Paused"), "{probes:?}");
+    assert!(probes.out.contains("paused"), "{probes:?}");
 
     assert_eq!(client.run(&["maintenance", "end", "daily"]).code, 0);
     client.wait_json("the next run", &["status"], |s| s["checks"]["paused"] == 0);
