@@ -12,7 +12,6 @@ use probity_proto::shortfall;
 use probity_proto::v1::*;
 use probity_proto::verdict_line::VerdictLine;
 use probity_scenario::Candidate;
-use serde_json::Value;
 
 use crate::convert::{milli, seconds, seconds_u, text, time, timestamp, undo};
 use crate::item::named;

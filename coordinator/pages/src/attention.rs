@@ -272,7 +272,7 @@ pub(crate) fn outage(probe: &Object<Probe>, now: Now<'_>) -> String {
         let count = status.check_count;
         return format!("{down} of {count} targets of {name} are down, the first {since}.");
     }
-    let place = place(&health);
+    let place = place(health);
     // The length can end in "on and off".
     let has_comma = since.contains(',');
     let space = if place.is_empty() {

@@ -31,7 +31,7 @@ pub(crate) fn what(probe: &Probe, now: Now<'_>) -> String {
     }
     let health = &probe.health;
     let fails = match health.observed() {
-        HealthState::Recovering => return recovery(&health, now),
+        HealthState::Recovering => return recovery(health, now),
         HealthState::Degraded if !has_error(health) => return text(&health.degradation()),
         HealthState::Down | HealthState::Degraded => true,
         HealthState::NoData

@@ -1,9 +1,7 @@
 //! The overview, which is the first page. It has a banner, and the table of all probes.
 
 use maud::{Markup, html};
-use probity_api::{
-    AlertState, HealthReason, HealthState, Metadata, Object, Probe, Problem,
-};
+use probity_api::{AlertState, HealthReason, HealthState, Metadata, Object, Probe, Problem};
 
 use crate::attention::{down_word, is_job, outage};
 use crate::coverage::coverage;

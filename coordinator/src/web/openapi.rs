@@ -39,6 +39,7 @@ pub(super) async fn serve(State(shared): State<Shared>, request: HeaderMap) -> i
     ([(header::CONTENT_TYPE, "application/json")], document.response(&request))
 }
 
+/// The OpenAPI document of the HTTP API.
 pub fn document() -> Value {
     let mut settings = SchemaSettings::draft2020_12();
     settings.definitions_path = "/components/schemas".into();

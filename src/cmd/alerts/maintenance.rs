@@ -11,7 +11,7 @@ use probity_rpc::v1::{ApplyRequest, EndMaintenanceRequest, SourceFile};
 use serde_json::json;
 
 use crate::args::{MaintenanceCommand, MaintenanceStartArgs};
-use crate::client::api::{Api, encode, items, parse, request_id};
+use crate::client::api::{Api, encode, items, request_id};
 use crate::client::kind::Kind;
 use crate::cmd::shared::apply;
 use crate::render::maintenance_cells::rank;

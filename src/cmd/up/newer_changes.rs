@@ -219,8 +219,8 @@ pub(crate) fn applied_cluster(data_dir: &Path) -> Option<String> {
 
 /// Waits until `up` has read its files. Its reload would undo a change by the next command.
 pub(crate) async fn wait_for_reload() {
-    let Some(data_dir) = LocalFiles::find().and_then(|up| up.data_dir) else { return };
-    if let Err(fail) = add::requests::send(&data_dir, &[]).await {
+    let Some(up) = LocalFiles::find() else { return };
+    if let Err(fail) = add::requests::send(&up.data_dir, &[]).await {
         print_err!("warning: {}", fail.message);
     }
 }

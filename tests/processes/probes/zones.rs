@@ -4,9 +4,7 @@ use std::sync::{Arc, Mutex};
 
 use tempfile::TempDir;
 
-use crate::harness::{
-    Cluster, Recorder, Response, Server, answers_text, free_ports, run, wait_for,
-};
+use crate::harness::{Cluster, Recorder, Response, Server, answers_text, free_ports, wait_for};
 
 struct Fleet {
     cluster: Cluster,

@@ -39,7 +39,7 @@ pub(super) fn row(site: &Site, probe: &ProbeRow) -> Markup {
                 @if probe.state == HealthState::Down && probe.is_unnotified {
                     " " small.warn-t.nw { "No alert rule" }
                 }
-                p { (text(&shorten(&note(probe, &health, now), TEXT_CHARS_MAX))) }
+                p { (text(&shorten(&note(probe, health, now), TEXT_CHARS_MAX))) }
             }
             td { (bars(&rounds)) }
             @if !site.is_one_host { td data-l="Zones up" { (zones_up(&probe.check)) } }
