@@ -51,7 +51,8 @@ RESOURCES = [
 # The command of a server, and the keys that its file requires.
 SERVERS = {
     "coordinator": (
-        "cluster: shop\nname: c1\ndataDir: other\ntls: {dir: tls/c1}\nadvertise: c1.example.com:7601\n"
+        "cluster: shop\nname: c1\ndataDir: other\ntls: {dir: tls/c1}\n"
+        "advertise: c1.example.com:7601\n"
         "listen: {http: '127.0.0.1:7700', grpc: '127.0.0.1:7701'}\n"
     ),
     "prober": "coordinators: [c1.example.com:7601]\ndataDir: other\ntls: {dir: tls/edge-1}\n",

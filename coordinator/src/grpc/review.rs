@@ -119,8 +119,6 @@ pub(crate) struct Review {
     silent: Vec<Note>,
     /// The warnings about dropped counts.
     losses: Vec<Note>,
-    /// The notes about probes that need a runner.
-    runner_notes: Vec<Note>,
     /// Probes that no alert covers.
     unnotified: Unnotified,
     /// How each receiver answered the latest notification that it was sent, including test
@@ -180,7 +178,6 @@ impl Review {
             windows: BTreeMap::new(),
             silent: Vec::new(),
             losses: Vec::new(),
-            runner_notes: Vec::new(),
             unnotified: Unnotified::default(),
             answers: None,
             applied: false,
@@ -254,7 +251,6 @@ impl Review {
         self.notes.clear();
         self.silent.clear();
         self.losses.clear();
-        self.runner_notes.clear();
         self.unusable.start_again();
         self.unnotified = Unnotified::default();
     }
@@ -324,7 +320,7 @@ impl Review {
                         return None;
                     }
                 }
-                self.runner_notes.extend(runner_notes::of_change(state, &self.change));
+                self.losses.extend(runner_notes::of_change(state, &self.change));
                 Some(Stage::Stays)
             }
             Stage::Stays if !self.change.concerns_others() && !self.change.reroutes() => {
@@ -463,11 +459,9 @@ impl Review {
 
     /// Builds the reply. This can take long, so do not call it on a thread that others wait for.
     pub(crate) fn reply(self) -> ApplyReply {
-        let mut losses = notes::fold(&self.losses);
-        losses.truncate(LINES_MAX);
-        let urgent = self.losses.into_iter().chain(self.runner_notes);
-        let notes: Vec<Note> = urgent.chain(self.notes.into_values()).chain(self.silent).collect();
-        let mut notes = notes::fold(&notes);
+        let losses = notes::fold(&self.losses);
+        let others = Vec::from_iter(self.notes.into_values().chain(self.silent));
+        let mut notes = [losses.clone(), notes::fold(&others)].concat();
         if notes.len() > LINES_MAX {
             let left = notes.drain(LINES_MAX..).count();
             notes.push(format!("and {left} more notes"));
