@@ -86,14 +86,24 @@ pub(crate) async fn silence(api: &mut Api, args: SilenceArgs, format: Format) ->
 }
 
 /// A built-in alert, such as one of `prober:NAME`, is an object only while it fires. It can be
-/// silenced ahead of that, so the coordinator validates such a name.
+/// silenced ahead of that, so the coordinator validates such a name. It also gets an unknown rule
+/// of an SLO, because its error lists the rules.
 async fn find_to_silence(api: &mut Api, query: &Query) -> Result<Name, Fail> {
-    match lookup::find(api, query).await {
-        Err(fail) if fail.code == exit::NO && query.text.contains(':') => {
-            Ok(Name::new(Kind::Alert, &api.namespace, &query.text))
+    let fail = match lookup::find(api, query).await {
+        Err(fail) if fail.code == exit::NO => fail,
+        found => return found,
+    };
+    let names_slo = match query.text.split_once('/') {
+        Some((slo, _)) => {
+            let slo = lookup::try_find(&mut api.clone(), &Query::new(slo, &[Kind::SLO])).await;
+            matches!(slo, Ok(Some(name)) if name.namespace == api.namespace)
         }
-        found => found,
+        None => false,
+    };
+    if names_slo || query.text.contains(':') {
+        return Ok(Name::new(Kind::Alert, &api.namespace, &query.text));
     }
+    Err(fail)
 }
 
 /// The incident that a name stands for. An old episode must not stand for a later outage.
