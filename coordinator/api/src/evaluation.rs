@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use probity_api as wire;
 use probity_core::State;
-use probity_core::checks::timeline::{self, Origin, Outcome, Run, ZoneRuns};
+use probity_core::checks::recent_runs::{self, Origin, Outcome, Run, ZoneRuns};
 use probity_core::checks::zones::view::{self, ZoneView};
 use probity_core::history::{self, DownTimes};
 use probity_core::verdict::{self, Explanation, Unit};
@@ -27,7 +27,8 @@ pub(crate) fn summary(state: &State, check: &CheckRecord) -> wire::Evaluation {
 pub(crate) fn with_runs(state: &State, check: &CheckRecord) -> wire::Evaluation {
     let views = view::of_check(state, check);
     let down = history::down_times(state, check);
-    let zones = timeline::of_zones(state, check).into_iter().map(|runs| zone(runs, &views, &down));
+    let zones =
+        recent_runs::of_zones(state, check).into_iter().map(|runs| zone(runs, &views, &down));
     wire::Evaluation {
         failing_periods: Some(down.check.iter().map(period).collect()),
         zones: Some(zones.collect()),
@@ -35,8 +36,8 @@ pub(crate) fn with_runs(state: &State, check: &CheckRecord) -> wire::Evaluation 
     }
 }
 
-fn zone(zone: ZoneRuns<'_>, views: &[ZoneView<'_>], down: &DownTimes) -> wire::ZoneTimeline {
-    wire::ZoneTimeline {
+fn zone(zone: ZoneRuns<'_>, views: &[ZoneView<'_>], down: &DownTimes) -> wire::ZoneRuns {
+    wire::ZoneRuns {
         zone: zone.zone.to_owned(),
         condition: views.iter().find(|v| v.zone == zone.zone).map(|v| cell(v).condition),
         runs: zone.runs.into_iter().map(run).collect(),

@@ -4,19 +4,19 @@
 //! zones give the verdict (`threshold`, `check`). `alert` and `recurrence` decide when `downFor`
 //! is met. The crate has no dependencies and sees neither names nor other checks, so no guess about
 //! a cause can change its result (rule R20). The core stores the state, and supplies the inputs.
-//! `series` packs the latest runs. `timeline` says what happened, and decides nothing: it makes
+//! `series` packs the latest runs. `periods` says what happened, and decides nothing: it makes
 //! periods from the streaks of all probers (`streak`), and the failures of each zone (`failure`).
 
 pub mod alert;
 mod check;
 mod explain;
 mod failure;
+pub mod periods;
 mod prober;
 pub mod recurrence;
 pub mod series;
 mod streak;
 mod threshold;
-pub mod timeline;
 mod verdict;
 mod zone;
 

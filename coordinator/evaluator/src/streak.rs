@@ -1,5 +1,5 @@
 //! Consecutive runs of one prober that are all good, or all bad. This is the form in which the
-//! history stores runs, and the input of the builder in `timeline`.
+//! history stores runs, and the input of the builder in `periods`.
 
 use std::ops::Range;
 

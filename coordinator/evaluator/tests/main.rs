@@ -6,6 +6,6 @@
 mod alerts;
 mod histories;
 mod model;
+mod periods;
 mod properties;
 mod series;
-mod timelines;

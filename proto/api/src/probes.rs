@@ -10,10 +10,10 @@ use crate::alerts::AlertReach;
 use crate::evidence::Outage;
 use crate::health::Health;
 use crate::objects::{Document, Object};
+use crate::recent_runs::{FailingPeriod, ZoneRuns};
 use crate::runs::{Outcome, Outcomes, Run};
 use crate::slos::RunningMaintenance;
 use crate::time::{OptionalTime, Time};
-use crate::timelines::{FailingPeriod, ZoneTimeline};
 use crate::words::words;
 
 /// The status of a probe: a summary of all its checks.
@@ -267,7 +267,7 @@ pub struct Evaluation {
     pub failing_periods: Option<Vec<FailingPeriod>>,
     /// With `runs=true`: the latest runs and failures of each zone, sorted by name.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub zones: Option<Vec<ZoneTimeline>>,
+    pub zones: Option<Vec<ZoneRuns>>,
 }
 
 words! {
@@ -287,7 +287,7 @@ impl Check {
     }
 
     /// The latest runs of each zone. Empty unless the request had `runs=true`.
-    pub fn timelines(&self) -> &[ZoneTimeline] {
+    pub fn zone_runs(&self) -> &[ZoneRuns] {
         self.evaluation.as_ref().and_then(|found| found.zones.as_deref()).unwrap_or_default()
     }
 

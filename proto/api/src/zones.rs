@@ -5,9 +5,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::probes::{Verdict, Voter};
+use crate::recent_runs::ZoneCondition;
 use crate::runs::Outcome;
 use crate::time::OptionalTime;
-use crate::timelines::ZoneCondition;
 
 /// One page of the table of checks and zones. The counts cover all pages.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]

@@ -30,7 +30,7 @@ mod uptime;
 pub use cell::{Cell, Counts, PHASES};
 pub(crate) use count::{on_slots, recount_as_missed};
 pub(crate) use past::{REACH_US, time_of};
-pub use probity_evaluator::timeline::{overlap, union};
+pub use probity_evaluator::periods::{overlap, union};
 pub use read::{Piece, Selection};
 pub use recorded::{DownTimes, down_times, last_bad_us, last_run_if_good_us, works_again};
 pub(crate) use sweep::advance;

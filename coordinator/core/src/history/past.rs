@@ -3,8 +3,8 @@
 
 use std::ops::Range;
 
+use probity_evaluator::periods::union;
 use probity_evaluator::series::RUNS_MAX;
-use probity_evaluator::timeline::union;
 use probity_proto::check::CheckName;
 use probity_proto::key;
 use probity_proto::times::MINUTE_US;

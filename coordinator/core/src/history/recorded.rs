@@ -1,9 +1,9 @@
-//! Reads the stored streaks of a check as the evaluator's timeline.
+//! Reads the stored streaks of a check as the evaluator's `RunHistory`.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use probity_evaluator::timeline::{Timeline, union};
+use probity_evaluator::periods::{RunHistory, union};
 use probity_proto::check::CheckName;
 use probity_proto::v1::{CheckRecord, Verdict};
 
@@ -40,8 +40,8 @@ impl Failing {
 
 /// What happened to a check in some time.
 pub(crate) struct Recorded {
-    pub(crate) timeline: Timeline,
-    /// The names of the timeline's zones.
+    pub(crate) run_history: RunHistory,
+    /// The names of the history's zones.
     pub(crate) zones: Vec<String>,
     /// Whether the runs are the reports of a job.
     pub(crate) is_job: bool,
@@ -74,7 +74,7 @@ pub(crate) fn read(
     let (converted, zones) =
         streaks::for_builder(&all, |outcome| failing.includes(outcome), Streak::is_outage);
     Recorded {
-        timeline: Timeline::of(
+        run_history: RunHistory::of(
             converted.iter().filter_map(|s| s.before(time_us.end)).collect(),
             interval_us,
         ),
@@ -135,10 +135,10 @@ pub fn down_times(state: &State, check: &CheckRecord) -> DownTimes {
         |outcome| Failing::Bad.includes(outcome),
         |streak| streak.runs_or_slots(check.interval_us) >= runs_min,
     );
-    let timeline = Timeline::of(converted, check.interval_us);
+    let run_history = RunHistory::of(converted, check.interval_us);
     let until_now = |time: &Range<i64>| time.start..time.end.min(state.now()).max(time.start + 1);
     let mut zones: BTreeMap<String, Vec<Range<i64>>> = BTreeMap::new();
-    for failure in timeline.failures().iter().filter(|failure| failure.is_of_zone()) {
+    for failure in run_history.failures().iter().filter(|failure| failure.is_of_zone()) {
         let name = String::from_utf8_lossy(names[failure.zone]).into_owned();
         zones.entry(name).or_default().push(until_now(&failure.time_us));
     }
@@ -146,8 +146,8 @@ pub fn down_times(state: &State, check: &CheckRecord) -> DownTimes {
         zones.entry(zone.name.clone()).or_default().push(zone.failing_since_us..i64::MAX);
     }
     let mut times = Vec::new();
-    if !timeline.failures().is_empty() {
-        let outages = timeline.outages_of_zones(zones_needed(state, &check.check));
+    if !run_history.failures().is_empty() {
+        let outages = run_history.outages_of_zones(zones_needed(state, &check.check));
         times.extend(outages.iter().map(until_now));
     }
     times.extend(down_since_us(check).map(|since_us| since_us..i64::MAX));
@@ -165,7 +165,7 @@ pub fn last_bad_us(state: &State, check: &str) -> Option<i64> {
 pub(crate) fn latest_outage_us(state: &State, check: &CheckRecord) -> Option<Range<i64>> {
     let last_us = last_bad_us(state, &check.check)?;
     let recorded = read(state, &check.check, &(0..i64::MAX), Failing::Bad, check.interval_us);
-    Some(recorded.timeline.start_of_outage(last_us, zones_needed(state, &check.check))..last_us)
+    Some(recorded.run_history.start_of_outage(last_us, zones_needed(state, &check.check))..last_us)
 }
 
 /// The time of a zone's latest stored run, if that run was good.
@@ -178,7 +178,7 @@ pub fn last_run_if_good_us(state: &State, check: &str, zone: &str) -> Option<i64
 /// Whether good runs have followed the latest failure of a check, wherever it has failed.
 pub fn works_again(state: &State, check: &CheckRecord) -> bool {
     let recorded = read(state, &check.check, &(0..i64::MAX), Failing::Bad, check.interval_us);
-    recorded.timeline.periods().last().is_some_and(|period| period.good_us.is_some())
+    recorded.run_history.periods().last().is_some_and(|period| period.good_us.is_some())
 }
 
 /// A time at which a check that is down had begun to fail, according to its votes.

@@ -1,9 +1,9 @@
 //! The record of what happened to a check: each prober's runs, as streaks with one outcome.
 //!
 //! The latest streaks are in the check's open history, and `past.rs` keeps the older ones that are
-//! still needed. This file stores them. The evaluator's `timeline` makes periods from them.
+//! still needed. This file stores them. The evaluator's `periods` makes periods from them.
 
-use probity_evaluator::timeline;
+use probity_evaluator::periods;
 use probity_proto::times::MINUTE_US;
 
 use super::coding::{put_field, put_number, take_field, take_number};
@@ -74,8 +74,8 @@ impl<'a> Streak<'a> {
         self.last_us = self.last_us.min(at_us - 1);
     }
 
-    fn for_builder(&self, prober: usize, zone: usize) -> timeline::Streak {
-        timeline::Streak {
+    fn for_builder(&self, prober: usize, zone: usize) -> periods::Streak {
+        periods::Streak {
             prober,
             zone,
             is_bad: false,
@@ -151,11 +151,11 @@ pub(super) fn for_builder<'a>(
     streaks: &[Streak<'a>],
     is_bad: impl Fn(Outcome) -> bool,
     is_confirmed: impl Fn(&Streak<'a>) -> bool,
-) -> (Vec<timeline::Streak>, Vec<&'a [u8]>) {
+) -> (Vec<periods::Streak>, Vec<&'a [u8]>) {
     let mut zones: Vec<&[u8]> = Vec::new();
     // The position of the latest streak of each prober.
     let mut latest: Vec<usize> = Vec::new();
-    let mut converted: Vec<timeline::Streak> = Vec::with_capacity(streaks.len());
+    let mut converted: Vec<periods::Streak> = Vec::with_capacity(streaks.len());
     for streak in streaks {
         let zone = zones.iter().position(|zone| *zone == streak.zone).unwrap_or(zones.len());
         if zone == zones.len() {
@@ -163,7 +163,7 @@ pub(super) fn for_builder<'a>(
         }
         let known = latest.iter().position(|at| streaks[*at].prober == streak.prober);
         let prober = known.unwrap_or(latest.len());
-        let mut own = timeline::Streak {
+        let mut own = periods::Streak {
             is_bad: is_bad(streak.outcome),
             is_confirmed: is_confirmed(streak),
             ..streak.for_builder(prober, zone)
@@ -179,7 +179,7 @@ pub(super) fn for_builder<'a>(
             && converted[at].is_bad == own.is_bad;
         own.continues = is_alike && pause_us == 0;
         // An outage extends to the bad runs on the other side of a restart.
-        if is_alike && (1..=timeline::GAP_US_MAX).contains(&pause_us) {
+        if is_alike && (1..=periods::GAP_US_MAX).contains(&pause_us) {
             own.is_confirmed |= converted[at].is_confirmed;
             converted[at].is_confirmed = own.is_confirmed;
         }

@@ -18,7 +18,7 @@ const STROKE_WIDTH: usize = 5;
 
 /// The latest rounds, oldest first. They move to the left while a probe gets no results.
 pub(super) fn collect_rounds(row: &ProbeRow, now: Timestamp) -> Vec<Tally> {
-    let all = row.check.timelines().iter().flat_map(|zone| &zone.runs);
+    let all = row.check.zone_runs().iter().flat_map(|zone| &zone.runs);
     let mut runs = Vec::from_iter(all.filter(|run| run.origin != RunOrigin::Repeats));
     runs.sort_by_key(|run| run.at);
     let mut rounds = Vec::new();

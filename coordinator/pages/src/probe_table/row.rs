@@ -62,7 +62,7 @@ pub(super) fn row(site: &Site, probe: &ProbeRow) -> Markup {
 }
 
 fn zones_up(check: &Check) -> String {
-    let all = Vec::from_iter(check.timelines().iter().filter_map(|zone| zone.condition.as_ref()));
+    let all = Vec::from_iter(check.zone_runs().iter().filter_map(|zone| zone.condition.as_ref()));
     let up = all.iter().filter(|condition| matches!(condition, ZoneCondition::Up)).count();
     if all.is_empty() { String::new() } else { format!("{up} of {}", all.len()) }
 }

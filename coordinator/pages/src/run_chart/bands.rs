@@ -115,7 +115,7 @@ fn evaluated<'a>(source: &Source<'a>) -> Vec<Band<'a>> {
         for period in check.failing_periods() {
             add(Extent::Down, period);
         }
-        for period in check.timelines().iter().flat_map(|zone| &zone.failing_periods) {
+        for period in check.zone_runs().iter().flat_map(|zone| &zone.failing_periods) {
             add(Extent::Partial, period);
         }
         // This start survives an edit. After a recurrence, it is that of the first part.

@@ -47,9 +47,9 @@ pub(super) fn collect_lanes<'a>(
     bands: &[Band<'_>],
 ) -> Vec<Lane<'a>> {
     let mut zones = BTreeMap::<&'a str, Results<'a>>::new();
-    for timeline in source.checks.iter().flat_map(Check::timelines) {
-        let zone = if site.is_one_host { "" } else { timeline.zone.as_str() };
-        zones.entry(zone).or_default().add_runs(&timeline.runs);
+    for of_zone in source.checks.iter().flat_map(Check::zone_runs) {
+        let zone = if site.is_one_host { "" } else { of_zone.zone.as_str() };
+        zones.entry(zone).or_default().add_runs(&of_zone.runs);
     }
     for series in &source.history.zones {
         zones.entry(series.zone.as_str()).or_default().add_buckets(source.history, series, bands);

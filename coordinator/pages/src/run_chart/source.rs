@@ -36,7 +36,7 @@ impl Source<'_> {
         let length = (to - from).max(1.0);
         let unit = self.interval_s.max(0.01).min(length / CELLS_MIN);
         let cell = unit * (length / unit / CELLS_MAX).ceil();
-        let runs = self.checks.iter().flat_map(Check::timelines).flat_map(|zone| &zone.runs);
+        let runs = self.checks.iter().flat_map(Check::zone_runs).flat_map(|zone| &zone.runs);
         let scheduled = runs.filter(|run| run.origin == RunOrigin::Scheduled);
         let first = scheduled.min_by(|a, b| a.prober.cmp(&b.prober));
         let phase = first.map_or(0.0, |run| seconds(run.at) % unit) - MARGIN_S;

@@ -88,7 +88,7 @@ fn overview_names_the_zone_that_cannot_reach_a_probe() {
     cut_off["status"]["health"] = health.clone();
     let check = &mut cut_off["status"]["checks"][0];
     check["health"] = health;
-    check["evaluation"]["zones"][1] = samples::timeline("fra", ".....");
+    check["evaluation"]["zones"][1] = samples::zone_runs("fra", ".....");
     let table = samples::table(vec![samples::row(&cut_off, probity_api::HealthState::Degraded)]);
     let view = Overview { total: 1, table, affected: vec![of(cut_off)], ..Overview::default() };
     assert_has(

@@ -5,7 +5,7 @@ use probity_api::{DownPeriod, History, OutageGap, Series};
 use serde_json::{Value, json};
 
 use super::charts::assert_has;
-use super::samples::{self, of, site, timeline};
+use super::samples::{self, of, site, zone_runs};
 use crate::{ProbePage, Site, Zone, probe};
 
 fn at(clock: &str) -> Timestamp {
@@ -67,7 +67,7 @@ fn outage_before_the_series_has_its_own_times_and_not_those_of_its_bucket() {
         down_seconds: 60.0,
         ..DownPeriod::default()
     };
-    for zones in [json!([]), json!([timeline("fra", "....")])] {
+    for zones in [json!([]), json!([zone_runs("fra", "....")])] {
         let shown = view(zones, [0, 0, 0, 0, 2, 0, 0], vec![outage.clone()]);
 
         assert_covers(&drawn(&shown, "band outage"), 130.0, 190.0);
@@ -79,7 +79,7 @@ fn outage_before_the_series_has_its_own_times_and_not_those_of_its_bucket() {
 
 #[test]
 fn single_failed_run_in_the_series_does_not_colour_its_bucket() {
-    let shown = view(json!([timeline("fra", ".x....")]), [0, 0, 0, 0, 0, 1, 0], Vec::new());
+    let shown = view(json!([zone_runs("fra", ".x....")]), [0, 0, 0, 0, 0, 1, 0], Vec::new());
 
     assert_covers(&drawn(&shown, "r-bad"), 570.0, 600.0);
     assert!(drawn(&shown, "r-mixed").is_empty());
@@ -95,7 +95,7 @@ fn failed_run_without_a_known_time_marks_its_bucket_and_is_not_an_outage() {
 
 #[test]
 fn current_outage_is_drawn_before_the_history_has_it() {
-    let mut shown = view(json!([timeline("fra", "xx")]), [0; 7], Vec::new());
+    let mut shown = view(json!([zone_runs("fra", "xx")]), [0; 7], Vec::new());
     let checks = shown.probe.status.checks.as_mut().expect("checks");
     checks[0].outage = Some(of(samples::outage("failing", 480)));
 
@@ -147,7 +147,7 @@ fn full_outage_across_a_restart_is_one_red_band() {
     };
     // After an edit, the period of the zone begins later than the outage.
     for start in ["03:01:00", "03:02:30"] {
-        let mut zone = timeline("fra", "....");
+        let mut zone = zone_runs("fra", "....");
         zone["failingPeriods"] = json!([{"start": at(start), "end": at("03:06:10")}]);
         let shown = view(json!([zone]), [0, 0, 0, 0, 4, 2, 0], vec![outage.clone()]);
 
@@ -168,7 +168,7 @@ fn outage_that_ends_in_a_restart_has_a_least_length() {
         end_unseen: true,
         ..DownPeriod::default()
     };
-    let shown = view(json!([timeline("fra", "....")]), [0, 4, 4, 0, 0, 0, 0], vec![outage]);
+    let shown = view(json!([zone_runs("fra", "....")]), [0, 4, 4, 0, 0, 0, 0], vec![outage]);
 
     let page = probe(&site(), &shown).replace('\u{a0}', " ");
 

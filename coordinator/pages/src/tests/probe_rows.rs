@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::charts::assert_has;
 use super::head;
-use super::samples::{self, alert, alert_in, site, timeline, view};
+use super::samples::{self, alert, alert_in, site, view, zone_runs};
 use crate::{Overview, ProbeRow, ProbeTable, overview};
 
 fn page_with(row: ProbeRow) -> String {
@@ -33,7 +33,7 @@ fn overview_says_that_no_alert_covers_a_probe() {
 fn bar_is_one_run_of_each_zone_and_none_is_good_before_the_first_run() {
     let mut probe = samples::probe("checkout", "down");
     probe["status"]["checks"][0]["evaluation"]["zones"] =
-        json!([timeline("ams", ".xx"), timeline("fra", "..x")]);
+        json!([zone_runs("ams", ".xx"), zone_runs("fra", "..x")]);
 
     let page = page_with(samples::row(&probe, HealthState::Down));
 

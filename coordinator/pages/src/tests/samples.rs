@@ -138,7 +138,7 @@ pub(super) fn probe(name: &str, verdict: &str) -> Value {
             "details": [run],
         })
     };
-    let zones = [timeline("ams", "..xxx"), timeline("fra", "..xxx")];
+    let zones = [zone_runs("ams", "..xxx"), zone_runs("fra", "..xxx")];
     let evaluation =
         json!({"unit": "zones", "counted": 2, "failing": 2, "needed": 1, "zones": zones});
     let health = match verdict {
@@ -337,7 +337,7 @@ pub(super) fn history(zone: &str) -> History {
 }
 
 /// The series of a zone, with a run every 30 s until 03:11:30. `x` is a bad run.
-pub(super) fn timeline(zone: &str, runs: &str) -> Value {
+pub(super) fn zone_runs(zone: &str, runs: &str) -> Value {
     let run = |(index, mark): (usize, char)| {
         let age = jiff::SignedDuration::from_secs(30 * (runs.len() - index) as i64);
         let outcome = if mark == 'x' { "bad" } else { "good" };

@@ -12,7 +12,7 @@ use crate::alerts::{AlertState, Delivery};
 use crate::evidence::{Explanation, Fact, FactKind, Outage, OutageState};
 use crate::health::{HealthReason, HealthState};
 use crate::probes::Evaluation;
-use crate::timelines::{RecentRun, RunOrigin, RunOutcome, ZoneCondition, ZoneTimeline};
+use crate::recent_runs::{RecentRun, RunOrigin, RunOutcome, ZoneCondition, ZoneRuns};
 use crate::triggers::AlertTrigger;
 
 /// Additional alerts are only counted, so that the block fits on one screen.
@@ -262,14 +262,14 @@ fn evaluation_rows(check: &CheckStep, now: &ZonedDateTime) -> Vec<Row> {
     rows
 }
 
-fn strip(timeline: &ZoneTimeline, now: &ZonedDateTime) -> Strip {
-    let runs = timeline.runs.iter().filter(|run| run.origin != RunOrigin::Repeats);
+fn strip(of_zone: &ZoneRuns, now: &ZonedDateTime) -> Strip {
+    let runs = of_zone.runs.iter().filter(|run| run.origin != RunOrigin::Repeats);
     let mut runs = Vec::from_iter(runs.rev().take(RUNS_MAX).cloned());
     runs.reverse();
     let latest = runs.iter().rfind(|run| run.outcome != RunOutcome::Missed);
     let mut no_data = "no data".to_owned();
     no_data.extend(latest.map(|run| format!(" for {}", age(run.at, now))));
-    let mut note = match &timeline.condition {
+    let mut note = match &of_zone.condition {
         None | Some(ZoneCondition::Up | ZoneCondition::Down) => String::new(),
         Some(ZoneCondition::Unknown) => "too few results".to_owned(),
         Some(ZoneCondition::Silent) => no_data,
@@ -277,11 +277,11 @@ fn strip(timeline: &ZoneTimeline, now: &ZonedDateTime) -> Strip {
         Some(ZoneCondition::NeverWorked) => "has never succeeded here".to_owned(),
         Some(other) => other.to_string(),
     };
-    let is_failing = timeline.failing_periods.last().is_some_and(|period| period.end.is_none());
+    let is_failing = of_zone.failing_periods.last().is_some_and(|period| period.end.is_none());
     if !note.is_empty() && is_failing {
         note += ", last seen failing";
     }
-    Strip { zone: zone::shown(&timeline.zone).to_owned(), runs, note }
+    Strip { zone: zone::shown(&of_zone.zone).to_owned(), runs, note }
 }
 
 /// When and why an alert fired, and what has become of it.

@@ -3,7 +3,7 @@
 //! Texts use them only where no runs are recorded: for an SLO on metrics, a drill, an episode of a
 //! release up to 0.6.0, and a failure that has outgrown the limits of `history/past.rs`.
 
-use probity_evaluator::timeline::Period;
+use probity_evaluator::periods::Period;
 use probity_proto::check::CheckName;
 use probity_proto::v1::alert_evidence::{PastOutage, Problem};
 use probity_proto::v1::probe_alert::Condition;

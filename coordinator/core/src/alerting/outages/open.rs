@@ -48,14 +48,14 @@ fn recovered_after_us(state: &State, check: &CheckRecord, outage: &OutageRecord)
         0 => Failing::Bad,
         limit_us => Failing::Slow(limit_us),
     };
-    let timeline =
-        recorded::read(state, &check.check, &(0..i64::MAX), failing, check.interval_us).timeline;
-    let Some(period) = timeline.periods().pop() else {
+    let run_history =
+        recorded::read(state, &check.check, &(0..i64::MAX), failing, check.interval_us).run_history;
+    let Some(period) = run_history.periods().pop() else {
         let last_bad_us = outage.runs.map_or(0, |runs| runs.last_us);
         return ending::has_recovered(state, outage).then_some(last_bad_us);
     };
     let goes_on = period.good_us.is_none()
-        || timeline.keeps_failing(&period)
+        || run_history.keeps_failing(&period)
         || ending::looks_fail(state, outage);
     (!goes_on).then_some(period.last_bad_us)
 }

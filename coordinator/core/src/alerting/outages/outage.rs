@@ -7,7 +7,7 @@
 
 use std::collections::BTreeSet;
 
-pub use probity_evaluator::timeline::Period;
+pub use probity_evaluator::periods::Period;
 use probity_proto::bugs::{self, Bug};
 use probity_proto::check::CheckName;
 use probity_proto::key;
@@ -169,19 +169,20 @@ fn from_record(
         }
         all.push((check, recorded));
     }
-    if !all.iter().any(|(_, recorded)| recorded.timeline.fails_near(alerted_us)) {
+    if !all.iter().any(|(_, recorded)| recorded.run_history.fails_near(alerted_us)) {
         return None;
     }
-    let starts = all.iter().map(|(_, one)| one.timeline.start_of(alerted_us, time_us.start));
+    let starts = all.iter().map(|(_, one)| one.run_history.start_of(alerted_us, time_us.start));
     let start_us = starts.min()?;
     let mut story = Story::default();
     let mut failing_checks = BTreeSet::new();
     for (check, mut recorded) in all {
-        recorded.timeline = recorded.timeline.since(start_us);
+        recorded.run_history = recorded.run_history.since(start_us);
         if last.resolved_at_us != 0 {
-            recorded.timeline = recorded.timeline.without_next_outage(&(last.resolved_at_us..end));
+            recorded.run_history =
+                recorded.run_history.without_next_outage(&(last.resolved_at_us..end));
             // A stray error in the recovery period does not lengthen the outage.
-            recorded.timeline = recorded.timeline.without_errors_after(last.resolved_at_us);
+            recorded.run_history = recorded.run_history.without_errors_after(last.resolved_at_us);
         }
         if !episode.is_over() {
             mark_former_zones(state, &check, &mut recorded);
@@ -189,7 +190,7 @@ fn from_record(
         let periods = periods_of(&recorded);
         let Some(last) = periods.last() else { continue };
         let is_failing = if episode.is_ongoing() {
-            last.good_us.is_none() || recorded.timeline.keeps_failing(last)
+            last.good_us.is_none() || recorded.run_history.keeps_failing(last)
         } else {
             last.good_us.is_none() && last.last_bad_us > episode.resolved_at_us
         };
@@ -197,11 +198,11 @@ fn from_record(
             failing_checks.insert(check.clone());
         }
         story.unrecovered_zones.extend(unrecovered_zones(state, episode, &check, &recorded));
-        let whole = recorded.timeline.failures().iter().filter(|failure| failure.is_of_zone());
+        let whole = recorded.run_history.failures().iter().filter(|failure| failure.is_of_zone());
         story.failed_zones.extend(whole.map(|failure| recorded.zones[failure.zone].clone()));
-        let onset_us = recorded.timeline.latest_onset_us(start_us..start);
+        let onset_us = recorded.run_history.latest_onset_us(start_us..start);
         story.worse_from_us = story.worse_from_us.max(onset_us);
-        let runs = Runs::Recorded(recorded.timeline, recorded.zones);
+        let runs = Runs::Recorded(recorded.run_history, recorded.zones);
         story.add_part(Part { check, time_us: start_us..end, runs }, periods);
     }
     decide_status(state, episode, &failing_checks, &mut story);
@@ -210,8 +211,12 @@ fn from_record(
 
 /// Leaves out the probers that fail alone, unless the alert or the verdict rests on them.
 fn by_quorum(recorded: Recorded, failed_us: i64) -> Recorded {
-    let agreed = recorded.timeline.clone().without_lone_probers();
-    if agreed.fails_near(failed_us) { Recorded { timeline: agreed, ..recorded } } else { recorded }
+    let agreed = recorded.run_history.clone().without_lone_probers();
+    if agreed.fails_near(failed_us) {
+        Recorded { run_history: agreed, ..recorded }
+    } else {
+        recorded
+    }
 }
 
 /// The verdict decides whether a zone still fails that has no prober, or no longer counts.
@@ -219,13 +224,13 @@ fn mark_former_zones(state: &State, check: &str, recorded: &mut Recorded) {
     for (position, zone) in recorded.zones.iter().enumerate() {
         let mut open = verdict::counting(state, check);
         if !open.any(|a| record::zone_of(state, &a.prober) == zone) {
-            recorded.timeline.add_former_zone(position);
+            recorded.run_history.add_former_zone(position);
         }
     }
 }
 
 fn periods_of(recorded: &Recorded) -> Vec<Period> {
-    let mut periods = recorded.timeline.periods();
+    let mut periods = recorded.run_history.periods();
     if recorded.is_job {
         for period in &mut periods {
             period.is_job = true;
@@ -242,7 +247,7 @@ fn unrecovered_zones(
     check: &str,
     recorded: &Recorded,
 ) -> Vec<String> {
-    let open = recorded.timeline.failures().iter().filter(|f| f.is_open && f.is_of_zone());
+    let open = recorded.run_history.failures().iter().filter(|f| f.is_open && f.is_of_zone());
     let mut zones = Vec::from_iter(open.map(|failure| recorded.zones[failure.zone].clone()));
     // A zone that has got another name lives on under it.
     zones.retain(|name| {
@@ -320,10 +325,15 @@ pub fn of_down(state: &State, name: &str) -> Option<Story> {
         recorded::read(state, name, &(0..i64::MAX), Failing::Bad, check.interval_us),
         down_us,
     );
-    let start_us = recorded.timeline.start_of_outage(down_us, recorded::zones_needed(state, name));
+    let start_us =
+        recorded.run_history.start_of_outage(down_us, recorded::zones_needed(state, name));
     // The verdict stays while the reports wait for an overloaded coordinator.
     let latest = BadRuns {
-        last_us: recorded.timeline.latest_run_us().unwrap_or(0).max(latest_result_us(state, name)),
+        last_us: recorded
+            .run_history
+            .latest_run_us()
+            .unwrap_or(0)
+            .max(latest_result_us(state, name)),
         interval_us: check.interval_us,
         ..BadRuns::default()
     };
@@ -333,10 +343,10 @@ pub fn of_down(state: &State, name: &str) -> Option<Story> {
         None => bad_runs::is_stale(&latest, timeout_us, state.now()),
     };
     let mut story = Story::default();
-    if recorded.complete_from_us <= start_us && recorded.timeline.fails_near(down_us) {
-        let timeline = recorded.timeline.since(start_us);
-        let periods = timeline.periods();
-        let runs = Runs::Recorded(timeline, recorded.zones);
+    if recorded.complete_from_us <= start_us && recorded.run_history.fails_near(down_us) {
+        let run_history = recorded.run_history.since(start_us);
+        let periods = run_history.periods();
+        let runs = Runs::Recorded(run_history, recorded.zones);
         story.add_part(Part { check: name.to_owned(), time_us: start_us..i64::MAX, runs }, periods);
     } else {
         story = alert_counts::of_votes(state, name, start_us)?;

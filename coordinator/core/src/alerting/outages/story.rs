@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use probity_evaluator::timeline::{Counts, Period, Timeline};
+use probity_evaluator::periods::{Counts, Period, RunHistory};
 use probity_proto::check::CheckName;
 use probity_proto::times::duration;
 use probity_proto::v1::BadRuns;
@@ -91,8 +91,8 @@ impl Outage {
 /// Where the counts of a part come from.
 #[derive(Debug, Clone)]
 pub(super) enum Runs {
-    /// With the names of the timeline's zones.
-    Recorded(Timeline, Vec<String>),
+    /// With the names of the history's zones.
+    Recorded(RunHistory, Vec<String>),
     Counted(BadRuns),
 }
 
@@ -108,8 +108,8 @@ pub(super) struct Part {
 impl Part {
     /// The check, with the name of each zone in which it has failed.
     fn failed_places(&self) -> Vec<(&str, &str)> {
-        let Runs::Recorded(timeline, names) = &self.runs else { return Vec::new() };
-        let failures = timeline.failures().iter();
+        let Runs::Recorded(run_history, names) = &self.runs else { return Vec::new() };
+        let failures = run_history.failures().iter();
         failures.map(|failure| (self.check.as_str(), names[failure.zone].as_str())).collect()
     }
 
@@ -117,13 +117,13 @@ impl Part {
     /// A zone counts throughout if it has failed in any part of the outage.
     fn count(&self, failed: &BTreeSet<(&str, &str)>, from_us: i64, last_bad_us: i64) -> [u64; 3] {
         match &self.runs {
-            Runs::Recorded(timeline, names) => {
+            Runs::Recorded(run_history, names) => {
                 let has_failed =
                     |zone: &usize| failed.contains(&(self.check.as_str(), names[*zone].as_str()));
                 let zones = Vec::from_iter((0..names.len()).filter(has_failed));
                 let from_us = from_us.max(self.time_us.start);
-                let Counts { bad, good } = timeline.count(&zones, &(from_us..last_bad_us + 1));
-                let since = timeline.count(&zones, &(from_us.max(last_bad_us + 1)..i64::MAX));
+                let Counts { bad, good } = run_history.count(&zones, &(from_us..last_bad_us + 1));
+                let since = run_history.count(&zones, &(from_us.max(last_bad_us + 1)..i64::MAX));
                 [bad, good, since.good]
             }
             Runs::Counted(runs) if runs.first_us < from_us => [0; 3],

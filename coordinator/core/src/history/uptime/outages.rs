@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use probity_evaluator::timeline::{Extent, Timeline, overlap, union};
+use probity_evaluator::periods::{Extent, RunHistory, overlap, union};
 
 /// The times in which at least one zone failed as a whole.
 #[derive(Debug, Default)]
@@ -20,18 +20,18 @@ pub(super) struct Outages {
 }
 
 impl Outages {
-    pub(super) fn of(timeline: &Timeline) -> Outages {
-        let whole = || timeline.failures().iter().filter(|f| f.extent == Extent::Zone);
+    pub(super) fn of(run_history: &RunHistory) -> Outages {
+        let whole = || run_history.failures().iter().filter(|f| f.extent == Extent::Zone);
         let times_us = union(whole().map(|failure| failure.time_us.clone()));
-        let with_gaps = timeline.outages_of_zones(1);
-        let unseen = with_gaps.iter().filter(|time| !timeline.period(time).is_end_seen);
+        let with_gaps = run_history.outages_of_zones(1);
+        let unseen = with_gaps.iter().filter(|time| !run_history.period(time).is_end_seen);
         let unseen_ends_us = unseen.map(|time| time.end).collect();
         let with_gaps = with_gaps.into_iter().map(|time| (time, 1));
         Outages {
             unseen_ends_us,
             gaps_us: overlap(with_gaps.chain(times_us.iter().map(|time| (time.clone(), -1))), 1),
             is_ongoing: times_us.last().is_some_and(|last| {
-                whole().any(|f| f.time_us.end > last.start && timeline.is_ongoing(f))
+                whole().any(|f| f.time_us.end > last.start && run_history.is_ongoing(f))
             }),
             marks_partial: true,
             times_us,

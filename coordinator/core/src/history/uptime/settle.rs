@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use probity_evaluator::timeline::{self, GAP_US_MAX, Timeline};
+use probity_evaluator::periods::{self, GAP_US_MAX, RunHistory};
 use probity_proto::times::{HOUR_US, MINUTE_US};
 use probity_proto::v1::OpenHistoryRecord;
 
@@ -37,11 +37,11 @@ impl<'a> Counted<'a> {
         streaks.retain(|streak| streak.outcome != Outcome::Excused);
         let (converted, _) =
             streaks::for_builder(&streaks, |outcome| outcome == Outcome::Bad, Streak::is_outage);
-        let standing = timeline::standing(&converted);
+        let standing = periods::standing(&converted);
         // The record does not store the interval, but the latest result stands for one.
         let latest = streaks.iter().max_by_key(|streak| streak.last_us);
         let interval_us = latest.map_or(0, |streak| streak.until_us.abs_diff(streak.last_us));
-        Counted { streaks, standing, outages: Outages::of(&Timeline::of(converted, interval_us)) }
+        Counted { streaks, standing, outages: Outages::of(&RunHistory::of(converted, interval_us)) }
     }
 
     /// Whether a zone has no result at `at_us`, and the result before or after that is a good one

@@ -1,7 +1,7 @@
 //! The latest runs and failing periods of a check and its zones.
 
 use probity_core::COMMAND_VERSION;
-use probity_core::checks::timeline::{self, Outcome, Run};
+use probity_core::checks::recent_runs::{self, Outcome, Run};
 use probity_core::history;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::{LatencySketch, Reason, RunDetail, SetClusterVersion};
@@ -12,13 +12,13 @@ use crate::common::{S, World};
 /// The runs of the first zone.
 fn runs(world: &World) -> Vec<Run> {
     let check = world.state.checks.get(SHOP).expect("a check");
-    timeline::of_zones(&world.state, check)[0].runs.iter().map(|(_, run)| *run).collect()
+    recent_runs::of_zones(&world.state, check)[0].runs.iter().map(|(_, run)| *run).collect()
 }
 
 /// The periods of the check, and then those of each zone.
 fn periods(world: &World) -> Vec<Vec<std::ops::Range<i64>>> {
     let check = world.state.checks.get(SHOP).expect("a check");
-    let zones = timeline::of_zones(&world.state, check).into_iter();
+    let zones = recent_runs::of_zones(&world.state, check).into_iter();
     let down = history::down_times(&world.state, check);
     let mut all = vec![down.check];
     all.extend(zones.map(|zone| down.zones.get(zone.zone).cloned().unwrap_or_default()));

@@ -10,7 +10,7 @@ use crate::words::words;
 /// The recent past of a check in one zone.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-pub struct ZoneTimeline {
+pub struct ZoneRuns {
     /// The name of the zone. It is empty for a job, and for probers without a zone.
     pub zone: String,
     /// The current state of the check in this zone. Absent for a job.

@@ -11,7 +11,7 @@
 //! | `.xxxxx...x...` | two |
 //! | `.x...xx.....x` | one, scattered: up to five good runs may lie between short failures |
 //!
-//! A period has no counts of its own. [`Timeline::count`] counts the time that a text names, so a
+//! A period has no counts of its own. [`RunHistory::count`] counts the time that a text names, so a
 //! count and its time cannot disagree.
 
 use std::collections::BTreeSet;
@@ -95,19 +95,19 @@ pub struct Counts {
 
 /// The runs of one check, and the failures among them.
 #[derive(Debug, Clone)]
-pub struct Timeline {
+pub struct RunHistory {
     streaks: Vec<Streak>,
     failures: Vec<Failure>,
     interval_us: i64,
     former_zones: Vec<usize>,
 }
 
-impl Timeline {
+impl RunHistory {
     /// Finds the failures among the runs of a check with this interval.
-    pub fn of(streaks: Vec<Streak>, interval_us: u64) -> Timeline {
+    pub fn of(streaks: Vec<Streak>, interval_us: u64) -> RunHistory {
         let interval_us = interval_us.min(INTERVAL_US_MAX) as i64;
         let failures = failure::find(&streaks, interval_us);
-        Timeline { streaks, failures, interval_us, former_zones: Vec::new() }
+        RunHistory { streaks, failures, interval_us, former_zones: Vec::new() }
     }
 
     /// Says that a zone no longer runs the check, so that any later good run ends its failure.
@@ -121,7 +121,7 @@ impl Timeline {
     }
 
     /// Leaves out the failures that only a minority of a zone's probers keeps seeing.
-    pub fn without_lone_probers(mut self) -> Timeline {
+    pub fn without_lone_probers(mut self) -> RunHistory {
         self.failures.retain(|failure| failure.extent != Extent::Prober);
         self
     }
@@ -140,7 +140,7 @@ impl Timeline {
         self.reach_back(&times, at_us)
     }
 
-    /// Like [`Timeline::start_of`], for the time in which at least this many zones failed.
+    /// Like [`RunHistory::start_of`], for the time in which at least this many zones failed.
     pub fn start_of_outage(&self, at_us: i64, zones: usize) -> i64 {
         self.reach_back(&self.outages_of_zones(zones), at_us)
     }
@@ -184,7 +184,7 @@ impl Timeline {
     }
 
     /// Leaves out the failures before `start_us`.
-    pub fn since(mut self, start_us: i64) -> Timeline {
+    pub fn since(mut self, start_us: i64) -> RunHistory {
         self.failures.retain(|failure| failure.time_us.end > start_us);
         for failure in &mut self.failures {
             failure.time_us.start = failure.time_us.start.max(start_us);
@@ -193,7 +193,7 @@ impl Timeline {
     }
 
     /// Leaves out the single errors that begin after `at_us`, and after the last failure of a zone.
-    pub fn without_errors_after(mut self, at_us: i64) -> Timeline {
+    pub fn without_errors_after(mut self, at_us: i64) -> RunHistory {
         let whole = self.failures.iter().filter(|failure| failure.is_of_zone());
         let last_us = whole.map(|failure| failure.time_us.end - 1).fold(at_us, i64::max);
         self.failures.retain(|failure| failure.time_us.start <= last_us);
@@ -203,7 +203,7 @@ impl Timeline {
     /// Leaves out the failures that begin in the last two intervals of the time in which an outage
     /// was recovering, and go on. Their runs were still on their way when the outage was found to
     /// be over, so they belong to the next one.
-    pub fn without_next_outage(mut self, recovering_us: &Range<i64>) -> Timeline {
+    pub fn without_next_outage(mut self, recovering_us: &Range<i64>) -> RunHistory {
         let late_us = recovering_us.start.max(recovering_us.end - 2 * self.interval_us);
         let mut before = None;
         self.failures.retain(|failure| {

@@ -1,12 +1,12 @@
 //! Makes periods from the runs of probers. Each character of a history is one run, 10 s after the
 //! previous one: `.` is good, `x` bad, and `_` missing.
 
-use probity_evaluator::timeline::{Counts, Extent, Period, Streak, Timeline, overlap};
+use probity_evaluator::periods::{Counts, Extent, Period, RunHistory, Streak, overlap};
 
 const INTERVAL: i64 = 10_000_000;
 
 /// `|` separates zones, and a space their probers. Each prober runs a second after the previous.
-fn timeline(histories: &str) -> Timeline {
+fn run_history(histories: &str) -> RunHistory {
     let zones = histories.split('|').enumerate();
     let probers = zones.flat_map(|(zone, own)| own.split(' ').map(move |runs| (zone, runs)));
     let mut streaks = Vec::new();
@@ -30,7 +30,7 @@ fn timeline(histories: &str) -> Timeline {
             first_us = until_us;
         }
     }
-    Timeline::of(streaks, INTERVAL as u64)
+    RunHistory::of(streaks, INTERVAL as u64)
 }
 
 /// Positions of runs. `>` marks a period that lasts, `?` an unseen end, and `~` scattered errors.
@@ -68,23 +68,23 @@ fn period_lasts_from_the_first_bad_run_until_a_recovery() {
         (".xxxx... ..xxxx.. .xxxx...", "1-5"),
         (".xxxx. .xxxx .xxxx", "1-4>"),
     ] {
-        assert_eq!(draw(&timeline(histories).periods()), expected, "{histories}");
+        assert_eq!(draw(&run_history(histories).periods()), expected, "{histories}");
     }
 }
 
 #[test]
 fn good_run_elsewhere_ends_the_failure_of_a_zone_that_has_lost_the_check() {
-    let mut timeline = timeline(".xxx____|____....");
-    assert_eq!(draw(&timeline.periods()), "1-3>");
+    let mut run_history = run_history(".xxx____|____....");
+    assert_eq!(draw(&run_history.periods()), "1-3>");
 
-    timeline.add_former_zone(0);
+    run_history.add_former_zone(0);
 
-    assert_eq!(draw(&timeline.periods()), "1-3?");
+    assert_eq!(draw(&run_history.periods()), "1-3?");
 }
 
 #[test]
 fn lone_prober_does_not_date_the_failure_of_its_zone() {
-    let all = timeline(".....xxxx... .....xxxx... xxxxxxxxxxxx");
+    let all = run_history(".....xxxx... .....xxxx... xxxxxxxxxxxx");
 
     assert_eq!(draw(&all.periods()), "0-11>");
     assert_eq!(draw(&all.without_lone_probers().periods()), "5-9");
@@ -93,58 +93,65 @@ fn lone_prober_does_not_date_the_failure_of_its_zone() {
 #[test]
 fn single_bad_runs_are_errors_in_any_number_of_zones() {
     for histories in [".x..", ".x..|.x..", ".x.. .x..|.x.."] {
-        let timeline = timeline(histories);
+        let run_history = run_history(histories);
 
-        assert!(timeline.failures().iter().all(|f| f.extent == Extent::Errors), "{histories}");
+        assert!(run_history.failures().iter().all(|f| f.extent == Extent::Errors), "{histories}");
     }
 }
 
 #[test]
 fn counts_belong_to_their_time_and_zones() {
-    let timeline = timeline("..x...x..|.........|....xx...");
+    let run_history = run_history("..x...x..|.........|....xx...");
 
-    assert_eq!(timeline.count(&[0, 2], &(2 * INTERVAL..7 * INTERVAL)), Counts { bad: 4, good: 6 });
-    assert_eq!(timeline.count(&[0, 2], &(7 * INTERVAL..i64::MAX)), Counts { bad: 0, good: 4 });
+    assert_eq!(
+        run_history.count(&[0, 2], &(2 * INTERVAL..7 * INTERVAL)),
+        Counts { bad: 4, good: 6 }
+    );
+    assert_eq!(run_history.count(&[0, 2], &(7 * INTERVAL..i64::MAX)), Counts { bad: 0, good: 4 });
 }
 
 #[test]
 fn scattered_errors_go_on_until_the_fourth_good_run() {
     for (history, expected) in [(".x.x...", true), (".x.x....", false), (".xx.", false)] {
-        let timeline = timeline(history);
+        let run_history = run_history(history);
 
-        assert_eq!(timeline.keeps_failing(&timeline.periods()[0]), expected, "{history}");
+        assert_eq!(run_history.keeps_failing(&run_history.periods()[0]), expected, "{history}");
     }
 }
 
 #[test]
 fn failure_reaches_back_across_zones_but_not_to_an_old_problem() {
-    let timeline = timeline("xxxxxxxxxxxx|...xxxx.....|.......xxxxx");
+    let run_history = run_history("xxxxxxxxxxxx|...xxxx.....|.......xxxxx");
 
-    assert_eq!(timeline.start_of(8 * INTERVAL, INTERVAL) / INTERVAL, 3);
-    assert_eq!(timeline.start_of_outage(8 * INTERVAL, 2) / INTERVAL, 3);
-    assert_eq!(timeline.start_of_outage(8 * INTERVAL, 1), 0);
+    assert_eq!(run_history.start_of(8 * INTERVAL, INTERVAL) / INTERVAL, 3);
+    assert_eq!(run_history.start_of_outage(8 * INTERVAL, 2) / INTERVAL, 3);
+    assert_eq!(run_history.start_of_outage(8 * INTERVAL, 1), 0);
 }
 
 #[test]
 fn failure_reaches_back_across_missing_runs_but_not_across_a_good_one() {
     for (history, expected) in [(".x___xxx", 1), (".x._xxxx", 4)] {
-        assert_eq!(timeline(history).start_of(6 * INTERVAL, 0) / INTERVAL, expected, "{history}");
+        assert_eq!(
+            run_history(history).start_of(6 * INTERVAL, 0) / INTERVAL,
+            expected,
+            "{history}"
+        );
     }
 }
 
 #[test]
 fn scattered_errors_go_on_while_one_prober_has_only_bad_runs() {
-    let timeline = timeline(".x.x...x. ..xxxxxxx .x..x....").without_lone_probers();
+    let run_history = run_history(".x.x...x. ..xxxxxxx .x..x....").without_lone_probers();
 
-    let periods = timeline.periods();
+    let periods = run_history.periods();
     assert_eq!(draw(&periods), "1-8~");
-    assert!(timeline.keeps_failing(&periods[0]));
+    assert!(run_history.keeps_failing(&periods[0]));
 }
 
 #[test]
 fn failure_gets_worse_only_when_another_zone_begins_to_fail() {
     for (histories, expected) in [(".xxxxxxx|....xx_x", Some(4)), (".xxxx_xx|.xxxx_xx", None)] {
-        let onset_us = timeline(histories).latest_onset_us(INTERVAL..7 * INTERVAL);
+        let onset_us = run_history(histories).latest_onset_us(INTERVAL..7 * INTERVAL);
 
         assert_eq!(onset_us.map(|at_us| at_us / INTERVAL), expected, "{histories}");
     }
@@ -152,7 +159,7 @@ fn failure_gets_worse_only_when_another_zone_begins_to_fail() {
 
 #[test]
 fn union_joins_periods_that_overlap() {
-    let of = |histories: [&str; 2]| histories.map(|one| timeline(one).periods()).concat();
+    let of = |histories: [&str; 2]| histories.map(|one| run_history(one).periods()).concat();
 
     assert_eq!(draw(&Period::union(of([".xxxx.....", "...xxxxx.."]))), "1-8");
     assert_eq!(draw(&Period::union(of([".xxxx.......", "........xxxx"]))), "1-5 8-11>");
@@ -161,7 +168,7 @@ fn union_joins_periods_that_overlap() {
 
 #[test]
 fn union_has_the_last_bad_run_of_any_period() {
-    let first = timeline(".xxxx.....").periods()[0];
+    let first = run_history(".xxxx.....").periods()[0];
     let later_run = Period { last_bad_us: first.last_bad_us + INTERVAL / 2, ..first };
 
     for periods in [[first, later_run], [later_run, first]] {
@@ -184,9 +191,9 @@ fn failure_that_begins_as_an_outage_is_found_over_belongs_to_the_next_one() {
         (".xxxx.........xxxx..", "1-5 14-18"),
         (".xxxx.............xx|..............xxxxxx", "1-5 14-19>"),
     ] {
-        let timeline =
-            timeline(histories).without_next_outage(&(7 * INTERVAL..195 * INTERVAL / 10));
-        assert_eq!(draw(&timeline.periods()), expected, "{histories}");
+        let run_history =
+            run_history(histories).without_next_outage(&(7 * INTERVAL..195 * INTERVAL / 10));
+        assert_eq!(draw(&run_history.periods()), expected, "{histories}");
     }
 }
 
@@ -197,9 +204,9 @@ fn single_errors_after_a_resolve_count_only_before_a_later_failure() {
         (".xxxx.....xx.|........x....", &[0, 0, 1]),
         (".xxxx...xx...|...........x.", &[0, 0]),
     ] {
-        let timeline = timeline(histories).without_errors_after(7 * INTERVAL);
+        let run_history = run_history(histories).without_errors_after(7 * INTERVAL);
 
-        let found = Vec::from_iter(timeline.failures().iter().map(|failure| failure.zone));
+        let found = Vec::from_iter(run_history.failures().iter().map(|failure| failure.zone));
         assert_eq!(found, zones, "{histories}");
     }
 }
