@@ -8,15 +8,12 @@
 //! Architecture invariant: this crate is pure, and the crates that apply log commands do not depend
 //! on it. So the compiler ensures that applying a command never parses these texts.
 
-mod alert_sources;
-mod alerting;
 pub mod blackbox;
 pub mod chat;
 mod credentials;
 mod define;
 pub mod discovery;
 mod docs;
-mod email_receiver;
 mod errors;
 pub mod greetings;
 pub mod import;
@@ -24,35 +21,22 @@ mod inventory;
 pub mod json;
 mod kinds;
 mod made_nodes;
-mod maintenance;
 pub mod manifests;
-mod message_budget;
 pub mod oddity;
-mod openslo;
 pub mod owned_slo;
 mod parameters;
 mod patterns;
-mod probe;
 mod problem;
 pub mod promql;
 pub mod proposal;
 mod read;
-mod receivers;
 mod recognition;
-mod route;
-mod route_hours;
-mod scenario;
-mod scenario_options;
-mod scenario_steps;
 mod secret_name;
-mod status_page;
 mod stored_document;
 pub mod target_url;
 pub mod template;
-mod typed_selector;
 mod urls;
 pub mod web_url;
-mod webhook_headers;
 mod written_keys;
 mod written_settings;
 
@@ -60,23 +44,23 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub use docs::{FieldDoc, explain, explain_in, json_schema, reference, structural_schema};
 pub use import::chaostoolkit;
-pub use parameters::ParameterUse;
-pub use probe::{
+pub use kinds::maintenance::typed_selector::maintenance_selector;
+pub use kinds::probe::{
     BODY_BYTES_DEFAULT, BODY_BYTES_MAX, CODINGS, DECOMPRESSED_BYTES_DEFAULT, DEFAULT_INTERVAL,
     DEFAULT_TIMEOUT, FAMILIES, HTTP_VERSIONS, LOOK_MODES, MIN_DAYS_MAX, REDIRECTS_MAX, RETRIES_MAX,
     STARTTLS, TLS_VERSIONS, interface, json_path, pin, proxy_url, rcode_name, record_type_name,
     record_type_number, regex, registered_name, resolver_server, status_range, target_check,
 };
-pub use problem::Problem;
-pub use read::choose;
-pub use receivers::http_proxy_url;
-pub use recognition::{has_gatus_endpoints, has_resources, resembles_resources};
-pub use secret_name::{kubernetes_secret, secret_name};
-pub use status_page::{
+pub use kinds::receiver::http_proxy_url;
+pub use kinds::status_page::{
     STATUS_PAGE_ORIGINS_MAX, STATUS_PAGE_PROBES_MAX, logo_url, web_color, web_origin,
 };
+pub use parameters::ParameterUse;
+pub use problem::Problem;
+pub use read::choose;
+pub use recognition::{has_gatus_endpoints, has_resources, resembles_resources};
+pub use secret_name::{kubernetes_secret, secret_name};
 pub use stored_document::{as_written, current_form};
-pub use typed_selector::maintenance_selector;
 
 use probity_input::{Node, tree};
 use probity_proto::v1::Resource;
@@ -84,11 +68,12 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::{OPENSLO_VERSION, ResourceKind, key, names};
 
 use errors::ValidationErrors;
+use kinds::openslo::group_by;
+use kinds::probe::target_references;
+use kinds::probe::unusable_targets;
+use kinds::probe::unusable_targets::{Origin, Unusable};
 use manifests::Manifests;
-use openslo::group_by;
 use parameters::{Given, Parameters};
-use probe::target_references;
-use probe::unusable_targets::{self, Origin, Unusable};
 use read::At;
 use recognition::{is_of_gatus, listed};
 use stored_document::SERVER_KEYS;

@@ -10,7 +10,7 @@
 //!   `tls_use`.
 //! - One that can contain `$(target.address)` belongs in `templates`.
 //! - One that can contain `$(captures.NAME)` belongs in `texts` of
-//!   `common/resources/src/probe/http_request.rs`.
+//!   `common/resources/src/kinds/probe/http_request.rs`.
 //! - One that can contain `$(secrets.NAME)` belongs in `sent_texts` and `secret_fields`, and is
 //!   sent through `fill` of `prober/src/run/insert.rs`.
 

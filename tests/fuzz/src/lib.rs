@@ -135,7 +135,7 @@ entries! {
     imports: "files of Gatus, Sloth, Pyrra and Prometheus: common/resources/src/import",
         entries::imports, entries::import_seeds, per_mille = 100, budget = Budget::PATTERNS;
     values: "durations, sizes, JSONPath, pins, resolvers, record types...: proto/src/units.rs, \
-        common/resources/src/probe", entries::values, entries::value_seeds,
+        common/resources/src/kinds/probe", entries::values, entries::value_seeds,
         budget = Budget::PATTERNS;
     promql: "PromQL, and the queries that are made of it: common/resources/src/promql",
         entries::promql, entries::promql_seeds;

@@ -314,7 +314,7 @@ impl<'u> Writer<'u> {
         let mut document = Document::new(ResourceKind::Slo, &name, slo.namespace, spec);
         document.metadata.labels = without_own(at, labels, &same, report);
         if !slo.group_by.is_empty() {
-            let name = crate::openslo::group_by::ANNOTATION.to_owned();
+            let name = crate::kinds::openslo::group_by::ANNOTATION.to_owned();
             document.metadata.annotations.insert(name, slo.group_by.join(", "));
         }
         let namespace = slo.namespace.map(str::to_owned);

@@ -14,7 +14,7 @@ use regex::Regex;
 use super::nodes::{self, Labels, Refusal, given, mapping, required, text, text_of};
 use super::report::{Imported, Report, documents};
 use super::slo::{Metric, NoData, Ratio, Rule, Slo, Writer, target_ppm};
-use crate::openslo::group_by;
+use crate::kinds::openslo::group_by;
 use crate::promql::Query;
 use crate::{Problem, SourceFile};
 

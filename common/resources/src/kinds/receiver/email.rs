@@ -4,9 +4,9 @@ use email_address::{EmailAddress, Options};
 use probity_proto::v1::receiver_spec::Receiver;
 use probity_proto::v1::*;
 
+use super::message_budget::budget;
 use crate::credentials::{basic, secret};
 use crate::define::*;
-use crate::message_budget::budget;
 use crate::urls::http_url;
 
 /// Limit for the length of an e-mail address (RFC 5321).

@@ -1,16 +1,17 @@
 //! Defines `kind: Scenario` and checks its structure. Faults and their parameters are checked
 //! later, against the definitions of the fault kinds.
 
+mod alert_sources;
+pub(crate) mod options;
+mod steps;
+
 use std::collections::BTreeMap;
 
 use probity_proto::v1::expectation::Expect;
 use probity_proto::v1::*;
 
-use crate::alert_sources;
+use super::openslo::metric::promql;
 use crate::define::*;
-use crate::openslo::metric::promql;
-use crate::scenario_options as options;
-use crate::scenario_steps;
 
 /// Limit for the parameters, target groups, steps, conditions or expectations of one scenario.
 const LIST_MAX: usize = 100;
@@ -48,10 +49,10 @@ fields! {
         steady_state: Vec<Condition> = list_of(0..=LIST_MAX, "conditions", object(steady)),
         /// Commands that generate load, from before the first fault until the last fault is
         /// evaluated. If a command ends early, the game day continues.
-        load: Vec<ScenarioStep> = scenario_steps::load(),
+        load: Vec<ScenarioStep> = steps::load(),
         /// Steps that run in order.
         steps: Vec<ScenarioStep> =
-            list_of(1..=LIST_MAX, "steps", scenario_steps::step()).required(),
+            list_of(1..=LIST_MAX, "steps", steps::step()).required(),
         /// Conditions that abort the game day immediately, also if they cannot be checked.
         abort_if: Vec<Condition> = list_of(0..=LIST_MAX, "conditions", object(guard)),
         /// Expected effects.
@@ -60,7 +61,7 @@ fields! {
 }
 
 /// The `spec` of a scenario.
-pub(super) fn spec() -> Type<ScenarioSpec> {
+pub(crate) fn spec() -> Type<ScenarioSpec> {
     object(scenario)
 }
 

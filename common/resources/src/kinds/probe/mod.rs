@@ -188,7 +188,7 @@ fn kind_or_target_is_given() -> Rule {
 }
 
 /// The `spec` of a probe.
-pub(super) fn spec() -> Type<ProbeSpec> {
+pub(crate) fn spec() -> Type<ProbeSpec> {
     let probe = object(probe);
     Type::new(Shape::Object(ProbeFields::shape()), move |at, errors| {
         let completed = with_bare_kinds_completed(at.node);

@@ -6,7 +6,7 @@ use probity_proto::footprint;
 use probity_proto::v1::*;
 
 use crate::define::*;
-use crate::receivers;
+use crate::kinds::receiver;
 
 /// The leader asks each URL of each source once a second.
 const SOURCES_MAX: usize = 4;
@@ -18,13 +18,13 @@ fields! {
         /// The scenario refers to the source's alerts as NAME/ALERTNAME.
         name: String = name().required(),
         /// An Alertmanager (API v2).
-        alertmanager: Option<AlertmanagerReceiver> = receivers::alertmanager_source().required(),
+        alertmanager: Option<AlertmanagerReceiver> = receiver::alertmanager_source().required(),
         /// Only the alerts with all of these labels count.
         match_labels: BTreeMap<String, String> = text_map(),
     }
 }
 
-pub(super) fn sources() -> Type<Vec<ExternalSource>> {
+pub(crate) fn sources() -> Type<Vec<ExternalSource>> {
     list_of(0..=SOURCES_MAX, "sources", object(source))
 }
 
@@ -33,7 +33,7 @@ fn source(f: SourceFields, _: &mut ValidationErrors) -> ExternalSource {
 }
 
 /// Checks the sources against each other, and against the alerts that the scenario names.
-pub(super) fn check(spec: &ScenarioSpec, here: &Here, errors: &mut ValidationErrors) {
+pub(crate) fn check(spec: &ScenarioSpec, here: &Here, errors: &mut ValidationErrors) {
     for (i, ExternalSource { name, .. }) in spec.alert_sources.iter().enumerate() {
         let key = "alertSources";
         let alerts = footprint::alerts_in(name, &spec.expect, [&spec.steady_state, &spec.abort_if]);

@@ -62,7 +62,7 @@ fields! {
 }
 
 /// The `spec` of a status page.
-pub(super) fn spec() -> Type<StatusPageSpec> {
+pub(crate) fn spec() -> Type<StatusPageSpec> {
     object(status_page)
 }
 

@@ -18,7 +18,7 @@ fields! {
     }
 }
 
-pub(super) fn budget() -> Type<MessageBudget> {
+pub(crate) fn budget() -> Type<MessageBudget> {
     object(|f: BudgetFields, errors| {
         let least = f.per.div_ceil(PAUSE_MAX_US);
         if (1..least).contains(&u64::from(f.messages)) {
@@ -30,11 +30,11 @@ pub(super) fn budget() -> Type<MessageBudget> {
 }
 
 /// The values of `webhook.format`. Each has a budget of its own.
-pub(super) fn chat_formats() -> Vec<&'static str> {
+pub(crate) fn chat_formats() -> Vec<&'static str> {
     FORMATS.iter().filter(|format| format.request().is_some()).map(|format| format.name).collect()
 }
 
-pub(super) fn of_chat(format: &str) -> Option<MessageBudget> {
+pub(crate) fn of_chat(format: &str) -> Option<MessageBudget> {
     let messages = Format::named(format)?.request()?.messages_per_minute;
     Some(MessageBudget { messages, per_us: 60_000_000 })
 }

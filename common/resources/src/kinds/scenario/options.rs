@@ -29,7 +29,7 @@ fields! {
 }
 
 /// `deliver` is stored as an absent field, as in the scenarios of earlier releases.
-pub(super) fn notifications() -> Type<Option<ScenarioNotifications>> {
+pub(crate) fn notifications() -> Type<Option<ScenarioNotifications>> {
     fn with(mode: NotificationMode, receiver: String) -> Option<ScenarioNotifications> {
         let notifications = ScenarioNotifications { mode: mode.into(), receiver };
         (mode != NotificationMode::Deliver).then_some(notifications)
@@ -54,7 +54,7 @@ fields! {
     }
 }
 
-pub(super) fn schedule() -> Type<ScenarioSchedule> {
+pub(crate) fn schedule() -> Type<ScenarioSchedule> {
     object(|f: ScheduleFields, _| ScenarioSchedule {
         cron: f.cron,
         time_zone: f.time_zone,
@@ -64,7 +64,7 @@ pub(super) fn schedule() -> Type<ScenarioSchedule> {
 }
 
 /// Reports options that apply to nothing.
-pub(super) fn check(spec: &ScenarioSpec, here: &Here, errors: &mut ValidationErrors) {
+pub(crate) fn check(spec: &ScenarioSpec, here: &Here, errors: &mut ValidationErrors) {
     for (index, expectation) in spec.expect.iter().enumerate() {
         if let Some(expectation::Expect::Alert(e)) = &expectation.expect
             && !e.receiver.is_empty()
@@ -111,7 +111,7 @@ fields! {
 }
 
 /// The `spec` of a policy.
-pub(super) fn policy_spec() -> Type<GameDayPolicySpec> {
+pub(crate) fn policy_spec() -> Type<GameDayPolicySpec> {
     object(|f: PolicyFields, _| GameDayPolicySpec {
         requires_approval: f.approval,
         approve_within_us: f.approve_within,

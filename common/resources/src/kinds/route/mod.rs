@@ -1,5 +1,7 @@
 //! Defines the resource kind `Route`.
 
+mod hours;
+
 use std::collections::BTreeMap;
 
 use probity_proto::v1::*;
@@ -31,7 +33,7 @@ fields! {
         escalate: Vec<StepFields> = list_of(0..=ESCALATIONS_MAX, "steps", object(as_written)),
         /// The hours in which the route is open, and delivers alerts. At other times its alerts
         /// wait, except for an urgent alert that no other receiver gets.
-        hours: Option<RouteHours> = crate::route_hours::hours(),
+        hours: Option<RouteHours> = crate::kinds::route::hours::hours(),
     }
     rules [Rule::need(&["groupWait"], "groupBy")]
 }
@@ -46,7 +48,7 @@ fields! {
 }
 
 /// The `spec` of a route.
-pub(super) fn spec() -> Type<RouteSpec> {
+pub(crate) fn spec() -> Type<RouteSpec> {
     object(route)
 }
 

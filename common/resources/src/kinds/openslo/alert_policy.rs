@@ -10,8 +10,8 @@ use probity_proto::{OPENSLO_VERSION, text, units};
 use super::names::{openslo_name, reference};
 use super::objective::comparison;
 use super::window::{Length, length_in};
-use crate::alerting::{check_rule_name, severity};
 use crate::define::*;
+use crate::kinds::burn_rate_policy::{check_rule_name, severity};
 use crate::read::At;
 
 /// Limit for the policies of one SLO. Each objective evaluates a rule for each.

@@ -1,13 +1,17 @@
 //! Defines the resource kind `Receiver`: the fields of each kind of receiver.
 
+mod email;
+mod message_budget;
+mod webhook_headers;
+
 use probity_proto::v1::receiver_spec::Receiver;
 use probity_proto::v1::*;
 
 use crate::credentials::{self, secret, tenant};
 use crate::define::*;
-use crate::message_budget::budget;
+use crate::template;
 use crate::urls::{http_url, service_url};
-use crate::{email_receiver, message_budget, template, webhook_headers};
+use message_budget::budget;
 
 fields! {
     struct KindFields {
@@ -22,7 +26,7 @@ fields! {
         /// A Microsoft Teams channel or chat, through a Workflows webhook.
         teams: Option<Receiver> = object(teams),
         /// E-mail through an SMTP server. All recipients get the same message.
-        email: Option<Receiver> = email_receiver::spec(),
+        email: Option<Receiver> = email::spec(),
         /// A URL that receives CloudEvents 1.0 as structured JSON.
         webhook: Option<Receiver> = object(webhook),
     }
@@ -48,7 +52,7 @@ fields! {
 }
 
 /// The `spec` of a receiver.
-pub(super) fn spec() -> Type<ReceiverSpec> {
+pub(crate) fn spec() -> Type<ReceiverSpec> {
     object(|f: ReceiverFields, _| ReceiverSpec {
         receiver: f.kind,
         template: f.template,
@@ -95,7 +99,7 @@ fields! {
 }
 
 /// An Alertmanager whose alerts a scenario reads.
-pub(super) fn alertmanager_source() -> Type<AlertmanagerReceiver> {
+pub(crate) fn alertmanager_source() -> Type<AlertmanagerReceiver> {
     object(|AlertmanagerSourceFields { urls, auth, tls, proxy, tenant, .. }, _| {
         AlertmanagerReceiver { urls, auth, tls, proxy, tenant }
     })
@@ -299,7 +303,7 @@ fields! {
     rules [Rule::need(&["username"], "password"), Rule::need(&["password"], "username")]
 }
 
-pub(super) fn proxy() -> Type<HttpProxy> {
+pub(crate) fn proxy() -> Type<HttpProxy> {
     object(|f: ProxyFields, _| HttpProxy {
         url: f.url,
         username: f.username,
@@ -309,15 +313,17 @@ pub(super) fn proxy() -> Type<HttpProxy> {
 
 /// Checks the URL of a proxy that a coordinator uses.
 pub fn http_proxy_url(text: &str) -> Result<String, String> {
-    crate::probe::proxy_url(text).ok().filter(|url| url.starts_with("http://")).ok_or_else(|| {
-        format!(
-            "invalid proxy URL {text:?}: expected http://host:port (set username and password \
+    crate::kinds::probe::proxy_url(text).ok().filter(|url| url.starts_with("http://")).ok_or_else(
+        || {
+            format!(
+                "invalid proxy URL {text:?}: expected http://host:port (set username and password \
              separately)"
-        )
-    })
+            )
+        },
+    )
 }
 
-pub(super) fn auth() -> Type<ReceiverAuth> {
+pub(crate) fn auth() -> Type<ReceiverAuth> {
     credentials::auth().map(|auth| ReceiverAuth { auth: Some(auth) })
 }
 
@@ -333,7 +339,7 @@ fields! {
     rules [Rule::need(&["clientKey"], "clientCertificate")]
 }
 
-pub(super) fn tls_options() -> Type<ReceiverTls> {
+pub(crate) fn tls_options() -> Type<ReceiverTls> {
     object(|f: TlsFields, _| ReceiverTls {
         ca_secret_ref: f.ca,
         client_certificate_secret_ref: f.client_certificate,
@@ -343,7 +349,7 @@ pub(super) fn tls_options() -> Type<ReceiverTls> {
 
 /// Checks a base URL, to which Probity appends the path of the receiver's API. The URL may have a
 /// path prefix, such as the one set by Alertmanager's `--web.route-prefix`.
-pub(super) fn url_without_api(text: &str) -> Result<String, String> {
+pub(crate) fn url_without_api(text: &str) -> Result<String, String> {
     let url = http_url(text)?;
     if let Some(at) = url.find(['?', '#']) {
         return Err(format!("{url:?} must end before {:?}", &url[at..]));

@@ -20,7 +20,7 @@ const BUCKETS_MAX: u64 = 10_000;
 const RULES_MAX: usize = 100;
 
 /// The severity of an alert.
-pub(super) fn severity() -> Type<String> {
+pub(crate) fn severity() -> Type<String> {
     parsed(severity::parse, "critical")
 }
 
@@ -44,7 +44,7 @@ fields! {
 }
 
 /// The `spec` of a burn rate policy.
-pub(super) fn policy_spec() -> Type<BurnRatePolicySpec> {
+pub(crate) fn policy_spec() -> Type<BurnRatePolicySpec> {
     object(policy)
 }
 
@@ -76,7 +76,7 @@ fn check_labels(labels: &BTreeMap<String, String>, here: &Here, errors: &mut Val
     }
 }
 
-pub(super) fn check_rule_name(name: &str, here: &Here, errors: &mut ValidationErrors) {
+pub(crate) fn check_rule_name(name: &str, here: &Here, errors: &mut ValidationErrors) {
     if name == "no-data" {
         let message = "the name no-data is reserved for the missing-data rule";
         here.reject(errors, "", message, "choose another name");

@@ -24,7 +24,7 @@ fields! {
     rules [Rule::any_of(&["days", "from", "until"], "needs days, from or until")]
 }
 
-pub(super) fn hours() -> Type<RouteHours> {
+pub(crate) fn hours() -> Type<RouteHours> {
     object(|f: HoursFields, _| RouteHours {
         days: f.days.into_iter().reduce(|all, more| all | more).unwrap_or(ALL_DAYS),
         from_minute: f.from,

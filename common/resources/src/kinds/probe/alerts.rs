@@ -6,8 +6,8 @@ use probity_proto::units::{self, format_duration};
 use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::*;
 
-use crate::alerting::severity;
 use crate::define::*;
+use crate::kinds::burn_rate_policy::severity;
 
 /// The minimum number of runs per prober in the window of a `slowerThan` alert.
 const WINDOW_RUNS_MIN: u64 = 2;

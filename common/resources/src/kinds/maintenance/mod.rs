@@ -3,6 +3,8 @@
 //! This module keeps times, time zones and cron patterns as text, and the coordinators convert them
 //! later. The conversion needs the host's time zone files, and this crate reads no files.
 
+pub(crate) mod typed_selector;
+
 use std::collections::BTreeMap;
 
 use probity_proto::v1::*;
@@ -37,7 +39,7 @@ fields! {
 }
 
 /// The `spec` of a maintenance.
-pub(super) fn spec() -> Type<MaintenanceSpec> {
+pub(crate) fn spec() -> Type<MaintenanceSpec> {
     object(maintenance)
 }
 

@@ -159,7 +159,7 @@ fields! {
 }
 
 /// An item of `steps`.
-pub(super) fn step() -> Type<ScenarioStep> {
+pub(crate) fn step() -> Type<ScenarioStep> {
     object(|f: StepFields, errors| {
         if f.check.is_empty() {
             let StepFields { gate, parallel, repeat, every: every_us, mut step, .. } = f;
@@ -187,7 +187,7 @@ fields! {
 }
 
 /// The field `load`.
-pub(super) fn load() -> Type<Vec<ScenarioStep>> {
+pub(crate) fn load() -> Type<Vec<ScenarioStep>> {
     let one = object(|f: LoadFields, errors| {
         check_words(&f.here, "run", &f.run, errors);
         let after = "0s".to_owned();

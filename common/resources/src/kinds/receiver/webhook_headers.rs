@@ -8,7 +8,7 @@ use crate::define::*;
 use crate::made_nodes::value_at;
 use crate::secret_name::secret_ref;
 
-pub(crate) use crate::probe::http_request::headers;
+pub(crate) use crate::kinds::probe::http_request::headers;
 
 /// Checks the headers against the other fields of their webhook.
 pub(crate) fn check(headers: &[Header], webhook: &Here, errors: &mut ValidationErrors) {

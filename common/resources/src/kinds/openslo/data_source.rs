@@ -8,10 +8,10 @@ use probity_proto::v1::*;
 
 use crate::credentials::{basic, secret, tenant};
 use crate::define::*;
-use crate::probe::fields::headers_with_secrets;
-use crate::probe::http_request::pairs;
+use crate::kinds::probe::fields::headers_with_secrets;
+use crate::kinds::probe::http_request::pairs;
+use crate::kinds::receiver;
 use crate::read::At;
-use crate::receivers;
 use crate::urls::{http_url, service_url};
 
 /// The parameters and the headers that each query sets itself.
@@ -95,9 +95,9 @@ fields! {
         /// Authentication.
         auth: Option<AuthFields> = object(as_written::<AuthFields>),
         /// TLS options.
-        tls: Option<ReceiverTls> = receivers::tls_options(),
+        tls: Option<ReceiverTls> = receiver::tls_options(),
         /// An HTTP proxy for this source, instead of the one in coordinator.yaml.
-        proxy: Option<HttpProxy> = receivers::proxy(),
+        proxy: Option<HttpProxy> = receiver::proxy(),
         /// The tenant in Mimir, Cortex or Thanos. It is sent as X-Scope-OrgID and THANOS-TENANT.
         tenant: String = tenant(),
         /// Additional headers of each query, as NAME: VALUE or NAME: {secretRef, prefix}.
@@ -155,7 +155,7 @@ fn connection(f: ConnectionFields, errors: &mut ValidationErrors) -> DataSourceS
 }
 
 pub(super) fn url() -> Type<String> {
-    service_url(receivers::url_without_api, "http://prometheus:9090")
+    service_url(receiver::url_without_api, "http://prometheus:9090")
 }
 
 fields! {

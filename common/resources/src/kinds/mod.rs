@@ -1,5 +1,14 @@
 //! Connects each kind of resource to the definition of its fields, and defines `metadata`.
 
+mod burn_rate_policy;
+pub(crate) mod maintenance;
+pub(crate) mod openslo;
+pub(crate) mod probe;
+pub(crate) mod receiver;
+mod route;
+mod scenario;
+pub(crate) mod status_page;
+
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
@@ -7,12 +16,10 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::{ResourceKind, names};
 
 use crate::define::*;
-use crate::openslo::names::openslo_name;
-use crate::openslo::{alert_policy, data_source, indicator, labels, service, slo};
 use crate::stored_document::SERVER_METADATA;
-use crate::{
-    alerting, maintenance, probe, receivers, route, scenario, scenario_options, status_page,
-};
+use openslo::names::openslo_name;
+use openslo::{alert_policy, data_source, indicator, labels, service, slo};
+use scenario::options;
 
 /// The definition of the documents of one kind.
 pub(crate) struct Definition {
@@ -60,10 +67,10 @@ fn spec(kind: ResourceKind) -> (&'static str, Type<Spec>) {
         ResourceKind::BurnRatePolicy => (
             "Rules for alerts on burn rates, with several windows and rates (SRE workbook, chapter \
              5).",
-            alerting::policy_spec().map(Spec::BurnRatePolicy),
+            burn_rate_policy::policy_spec().map(Spec::BurnRatePolicy),
         ),
         ResourceKind::Receiver => {
-            ("A destination for alert notifications.", receivers::spec().map(Spec::Receiver))
+            ("A destination for alert notifications.", receiver::spec().map(Spec::Receiver))
         }
         ResourceKind::Route => (
             "Selects alerts and sends them to receivers. If several routes match an alert, all of \
@@ -80,7 +87,7 @@ fn spec(kind: ResourceKind) -> (&'static str, Type<Spec>) {
         ),
         ResourceKind::GameDayPolicy => (
             "Rules for all game days of its namespace. Only an admin can change or delete it.",
-            scenario_options::policy_spec().map(Spec::GameDayPolicy),
+            options::policy_spec().map(Spec::GameDayPolicy),
         ),
         ResourceKind::Service => (
             "Describes a service, in the format of OpenSLO v1. An SLO does not need one.",
