@@ -1,0 +1,4 @@
+//! The cluster, its probers and its zones.
+
+pub(crate) mod cluster;
+pub(crate) mod zones;

@@ -1,0 +1,7 @@
+//! Statuses, and the evidence for them.
+
+pub(crate) mod evidence;
+pub(crate) mod looks;
+pub(crate) mod runs;
+pub(crate) mod status;
+pub(crate) mod triggers;
