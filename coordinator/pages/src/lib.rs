@@ -11,106 +11,75 @@
 #![allow(deprecated)]
 
 mod alerting;
-mod attention;
-mod blocks;
-mod charts;
-mod controls;
-mod coverage;
-pub mod demo;
-mod digest;
-mod downtime;
-pub mod exploration_words;
-mod failing;
-mod failures;
-mod fields;
-mod findings;
 mod fleet;
 mod gameday;
-pub mod gameday_columns;
-mod gameday_start;
-pub mod gameday_words;
-mod groups;
+mod health;
 mod incident;
-mod invitation_form;
-mod job_form;
-mod lists;
-mod login;
-mod maintenance_form;
-mod marks;
-mod missing_receivers;
-mod outages;
 mod overview;
-mod own_health;
 mod probe;
-mod probe_editor;
-mod probe_state;
-mod probe_table;
 pub mod public;
-mod receiver_form;
-mod recent;
-mod recording;
-mod run_chart;
-mod runs;
-mod search;
-mod shell;
 mod slo;
-pub mod surroundings;
 #[cfg(test)]
 mod tests;
-mod times;
-mod trial;
-mod uptime_report;
-mod urgent;
-mod why;
-mod words;
+mod ui;
+mod uptime;
 
-pub use alerting::{Alerting, alerting};
-pub use charts::start_of_data;
-pub use controls::{Namespaces, Permissions};
-pub use digest::{Digest, digest};
-pub use downtime::Downtime;
-pub use fields::Choices;
-pub use findings::Overview;
-pub use fleet::{Fleet, fleet};
-pub use gameday::{gameday, gameday_report};
-pub use gameday_start::plan_notes;
-pub use groups::{FEW_PROBES, Group};
-pub use incident::{Affected, Incident, Link, incident};
-pub use invitation_form::new_invitation;
-pub use job_form::new_job;
-pub use lists::table::contains_words;
-pub use lists::{confined_advice, drills, gamedays, incidents, slos, zones, zones_sentence};
-pub use login::{Login, login};
-pub use maintenance_form::new_maintenance;
-pub use overview::overview;
-pub use probe::{ProbePage, RANGES, TargetUptime, probe, shown_targets};
-pub use probe_editor::{ProbeEditor, ProbeSource, edit_probe, new_probe};
-pub use probe_state::parse_status;
-pub use probe_table::{PROBES_PER_PAGE, ProbeRow, ProbeTable};
-pub use receiver_form::{new_mail, new_receiver};
-pub use recording::recording;
-pub use search::{Grouping, Search};
-pub use shell::{Site, Tone, message, unknown_address};
-pub use slo::{SloPage, slo, slo_report};
-pub use times::Zone;
-pub use trial::trial_result;
-pub use uptime_report::uptime_report;
+pub use alerting::maintenance_form::new_maintenance;
+pub use alerting::page::{Alerting, alerting};
+pub use alerting::receiver_form::{new_mail, new_receiver};
+pub use fleet::invitation_form::new_invitation;
+pub use fleet::page::{Fleet, fleet};
+pub use fleet::zones::{confined_advice, zones, zones_sentence};
+pub use gameday::columns as gameday_columns;
+pub use gameday::demo;
+pub use gameday::drills::drills;
+pub use gameday::exploration_words;
+pub use gameday::list::gamedays;
+pub use gameday::page::{gameday, gameday_report};
+pub use gameday::start::plan_notes;
+pub use gameday::words as gameday_words;
+pub use health::downtime::Downtime;
+pub use health::status_badge::parse_status;
+pub use incident::list::incidents;
+pub use incident::page::{Affected, Incident, Link, incident};
+pub use overview::digest::{Digest, digest};
+pub use overview::groups::{FEW_PROBES, Group};
+pub use overview::page::overview;
+pub use overview::probe_table::{PROBES_PER_PAGE, ProbeRow, ProbeTable};
+pub use overview::triage::Overview;
+pub use probe::editor::{ProbeEditor, ProbeSource, edit_probe, new_probe};
+pub use probe::job_form::new_job;
+pub use probe::page::{ProbePage, RANGES, TargetUptime, probe, shown_targets};
+pub use probe::recording::recording;
+pub use probe::trial::trial_result;
+pub use slo::list::slos;
+pub use slo::page::{SloPage, slo, slo_report};
+pub use ui::charts::start_of_data;
+pub use ui::controls::{Namespaces, Permissions};
+pub use ui::fields::Choices;
+pub use ui::login::{Login, login};
+pub use ui::search::{Grouping, Search};
+pub use ui::shell::{Site, Tone, message, unknown_address};
+pub use ui::surroundings;
+pub use ui::table::contains_words;
+pub use ui::times::Zone;
+pub use uptime::report::uptime_report;
 
 /// The style sheet of all pages.
 pub const STYLE: &str = concat!(
-    include_str!("style.css"),
-    include_str!("charts.css"),
-    include_str!("site.css"),
-    include_str!("dashboard.css"),
-    include_str!("drills.css"),
-    include_str!("print.css")
+    include_str!("ui/styles/style.css"),
+    include_str!("ui/styles/charts.css"),
+    include_str!("ui/styles/site.css"),
+    include_str!("ui/styles/dashboard.css"),
+    include_str!("ui/styles/drills.css"),
+    include_str!("ui/styles/print.css")
 );
 /// The script of all pages. It adds live updates, keyboard shortcuts, and the sending of forms.
 pub const SCRIPT: &str = concat!(
-    include_str!("live.js"),
-    include_str!("charts.js"),
-    include_str!("forms.js"),
-    include_str!("recording.js")
+    include_str!("ui/scripts/live.js"),
+    include_str!("ui/scripts/charts.js"),
+    include_str!("ui/scripts/forms.js"),
+    include_str!("ui/scripts/recording.js")
 );
 /// The `Content-Security-Policy` header. It allows only [`STYLE`] and [`SCRIPT`], from the server
 /// itself.

@@ -131,7 +131,7 @@ fn overview_repeats_only_the_problems_that_it_does_not_show() {
     ]);
     let site = Site { status: of(json!({"problems": problems})), ..site() };
     let shown = view(&[DOWN], &[&alert("search/page-1h", "page")]);
-    assert_eq!(overview::remarks(&site, &shown), ["second", "fourth", "fifth"]);
+    assert_eq!(overview::page::remarks(&site, &shown), ["second", "fourth", "fifth"]);
 }
 
 #[test]

@@ -5,8 +5,8 @@ use probity_api::Metadata;
 use probity_proto::units::format_duration;
 use probity_proto::v1::{RouteHours, RouteSpec};
 
-use crate::lists::table::Columns;
-use crate::words::text;
+use crate::ui::table::Columns;
+use crate::ui::words::text;
 
 pub(super) const COLUMNS: Columns =
     Columns("of-routes", &["Route", "Matchers", "Receivers", "Timing"]);

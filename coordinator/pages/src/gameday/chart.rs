@@ -13,10 +13,10 @@ use probity_api::{
 use probity_proto::commands::is_command;
 use probity_proto::reason::Class;
 
-use crate::charts::{Axis, Plot, lane, pc, readout, seconds};
-use crate::gameday_words::beginning;
-use crate::times::{Now, dated_clock};
-use crate::words::{count, duration, text, thousands};
+use super::words::beginning;
+use crate::ui::charts::{Axis, Plot, lane, pc, readout, seconds};
+use crate::ui::times::{Now, dated_clock};
+use crate::ui::words::{count, duration, text, thousands};
 
 /// Limits the height of the chart in two ways:
 ///

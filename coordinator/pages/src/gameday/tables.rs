@@ -4,11 +4,12 @@ use maud::{Markup, html};
 use probity_api::{Account, GameDay, Measured};
 use probity_proto::text::{printable, printable_lines};
 
-use crate::exploration_words;
-use crate::gameday_columns::{Column, DEPENDENCIES, RESPONSES};
-use crate::gameday_words::{self as words, Judgement};
-use crate::marks::{Mark, mark};
-use crate::words::{count, duration, optional, text, thousands};
+use super::columns::{Column, DEPENDENCIES, RESPONSES};
+use super::exploration_words;
+use super::words;
+use super::words::Judgement;
+use crate::ui::marks::{Mark, mark};
+use crate::ui::words::{count, duration, optional, text, thousands};
 
 const RUNS: &[Column<Account>] = &[
     ("PROBE", |account| account.probe.clone()),

@@ -6,10 +6,10 @@ use probity_api::Explanation;
 use probity_proto::text::printable;
 
 use super::view::Incident;
-use crate::marks::with_commands;
-use crate::shell::probe_path;
-use crate::surroundings::EventKind;
-use crate::words::{between, capitalized, text};
+use crate::ui::marks::with_commands;
+use crate::ui::shell::probe_path;
+use crate::ui::surroundings::EventKind;
+use crate::ui::words::{between, capitalized, text};
 
 /// The section "Next step" shows at most this many custom instructions in total. Operators write
 /// these instructions in the `steps` annotation of a probe, SLO or policy.

@@ -4,9 +4,9 @@ use maud::{Markup, html};
 use probity_api::{Episode, FactKind, OutageState};
 
 use super::view::Affected;
-use crate::marks::{Mark, mark};
-use crate::shell::probe_path;
-use crate::words::text;
+use crate::ui::marks::{Mark, mark};
+use crate::ui::shell::probe_path;
+use crate::ui::words::text;
 
 /// Additional rows are folded, so that the next steps stay near the top.
 const UNFOLDED_MAX: usize = 10;

@@ -4,13 +4,13 @@ use maud::{Markup, html};
 use probity_api::{AlertState, HealthState, OutageState};
 
 use super::view::Incident;
-use crate::attention::{Handling, incident_subject, outage};
-use crate::outages::{aftermath, has_ended, length};
-use crate::probe_state::recovery;
-use crate::runs::{failure, newest_bad};
-use crate::shell::{Head, Section};
-use crate::times::{Now, dated_clock, moment};
-use crate::words::{between, capitalized, names, text};
+use crate::health::alert_handling::{Handling, incident_subject, outage};
+use crate::health::outage_words::{aftermath, has_ended, length};
+use crate::health::status_badge::recovery;
+use crate::probe::run_details::{failure, newest_bad};
+use crate::ui::shell::{Head, Section};
+use crate::ui::times::{Now, dated_clock, moment};
+use crate::ui::words::{between, capitalized, names, text};
 
 pub(super) fn head(view: &Incident, handling: &Handling<'_>, now: Now<'_>) -> Head {
     let (incident, episode) = (&view.whole.status, &view.episode.status);

@@ -3,8 +3,8 @@
 use maud::{Markup, html};
 use probity_api::SecondLook;
 
-use crate::times::{Now, moment};
-use crate::words::{duration, optional, text};
+use crate::ui::times::{Now, moment};
+use crate::ui::words::{duration, optional, text};
 
 /// Shows the first look, and folds the others. Each has its time, because it can be from the past.
 pub(super) fn looks(all: &[SecondLook], now: Now<'_>) -> Markup {

@@ -5,9 +5,9 @@ use maud::{Markup, html};
 use probity_api::{IncidentEvent, IncidentEventKind};
 
 use super::view::Incident;
-use crate::shell::Site;
-use crate::times::dated_clock;
-use crate::words::{capitalized, text};
+use crate::ui::shell::Site;
+use crate::ui::times::dated_clock;
+use crate::ui::words::{capitalized, text};
 
 /// The timeline includes the changes of this many seconds before the incident.
 const BEFORE_S: i64 = 3_600;

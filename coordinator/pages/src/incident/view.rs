@@ -5,8 +5,8 @@ use probity_api::{Check, Episode, History, Object, Outage, Probe, Slo};
 use probity_proto::alert_source::AlertSource;
 use probity_proto::check::CheckName;
 
-use crate::outages::began;
-use crate::surroundings::{Spending, Surroundings};
+use crate::health::outage_words::began;
+use crate::ui::surroundings::{Spending, Surroundings};
 
 /// What the page of an incident shows.
 #[derive(Debug, Clone, Default)]

@@ -3,11 +3,11 @@
 use maud::{Markup, html};
 use probity_api::{MaintenanceProbing, Metadata, Object, Probe};
 
-use crate::attention::{is_job, pause};
-use crate::controls::Permissions;
-use crate::fields::{duration_field, result_area};
-use crate::probe_editor::{ProbeSource, delete_form};
-use crate::shell::probe_path;
+use super::editor::{ProbeSource, delete_form};
+use crate::health::alert_handling::{is_job, pause};
+use crate::ui::controls::Permissions;
+use crate::ui::fields::{duration_field, result_area};
+use crate::ui::shell::probe_path;
 
 pub(super) fn buttons(
     may: &Permissions,

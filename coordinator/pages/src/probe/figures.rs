@@ -7,10 +7,10 @@ use probity_api::{History, Outcome, Probe};
 
 use super::past::RANGES;
 use super::targets::certificate_end;
-use crate::blocks::figure;
-use crate::downtime::Downtime;
-use crate::times::{Now, ago, moment};
-use crate::words::{count, duration, percent};
+use crate::health::downtime::Downtime;
+use crate::ui::blocks::figure;
+use crate::ui::times::{Now, ago, moment};
+use crate::ui::words::{count, duration, percent};
 
 /// The period of the large figure, as in the table of all probes.
 const MONTH_HOURS: usize = 30 * 24;

@@ -4,9 +4,9 @@
 use maud::{Markup, html};
 use probity_api::Probe;
 
-use crate::marks::ticks;
-use crate::times::{Now, moment, moment_with_age};
-use crate::words::text;
+use crate::ui::marks::ticks;
+use crate::ui::times::{Now, moment, moment_with_age};
+use crate::ui::words::text;
 
 /// Says what the figure of the last report cannot.
 fn progress(probe: &Probe, now: Now<'_>) -> Option<String> {

@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use probity_api::History;
 
-use crate::words::count;
+use crate::ui::words::count;
 
 /// The ranges that a viewer can choose: the key in the URL, the label, and the length in minutes.
 pub const RANGES: [(&str, &str, i64); 8] = [

@@ -6,11 +6,11 @@ use jiff::Timestamp;
 use maud::{Markup, html};
 use probity_api::{Check, HealthReason, HealthState, Probe};
 
-use crate::marks::{Mark, mark};
-use crate::outages::state_age;
-use crate::runs::{newest_bad, reach};
-use crate::times::Now;
-use crate::words::{optional, percent, text, thousands};
+use super::run_details::{newest_bad, reach};
+use crate::health::outage_words::state_age;
+use crate::ui::marks::{Mark, mark};
+use crate::ui::times::Now;
+use crate::ui::words::{optional, percent, text, thousands};
 
 const SHOWN: usize = 100;
 const COLUMNS: [&str; 6] =

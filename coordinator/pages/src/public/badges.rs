@@ -4,7 +4,7 @@ use maud::html;
 use probity_proto::text::shorten;
 
 use super::model::{PublicStatus, ServiceState};
-use crate::words::{percent, text};
+use crate::ui::words::{percent, text};
 
 const LABEL_CHARS_MAX: usize = 40;
 const GREY: &str = "#66717a";

@@ -6,10 +6,10 @@ use maud::{Markup, html};
 
 use super::editor::form;
 use super::model::News;
-use crate::fields::duration_field;
-use crate::shell::{Head, Section, Site, Tone, document};
-use crate::times::moment;
-use crate::words::text;
+use crate::ui::fields::duration_field;
+use crate::ui::shell::{Head, Section, Site, Tone, document};
+use crate::ui::times::moment;
+use crate::ui::words::text;
 
 /// What the operators of one namespace can write about, and what they have written.
 #[derive(Debug, Clone, Default)]

@@ -5,9 +5,9 @@
 use maud::{Markup, html};
 
 use super::model::News;
-use crate::shell::{Head, Section, Site, Tone, document};
-use crate::times::moment;
-use crate::words::text;
+use crate::ui::shell::{Head, Section, Site, Tone, document};
+use crate::ui::times::moment;
+use crate::ui::words::text;
 
 /// The data for the web form in which a person writes public news about an incident. The news
 /// appears on the status page.

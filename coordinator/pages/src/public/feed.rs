@@ -10,8 +10,8 @@ use probity_proto::text::printable_lines;
 
 use super::incidents::{Incident, incidents};
 use super::model::{News, PlannedWork, PublicStatus};
-use crate::times::{Now, Zone};
-use crate::words::{names, text};
+use crate::ui::times::{Now, Zone};
+use crate::ui::words::{names, text};
 
 /// The feed has the latest outages. Updates and maintenance windows have their own limits.
 const OUTAGES_MAX: usize = 50;

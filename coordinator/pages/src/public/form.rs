@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use maud::{Markup, html};
 use probity_api::Metadata;
 
-use crate::fields::{missing_right, required_field, result_area};
-use crate::shell::{Head, Section, Site, Tone, document};
-use crate::words::text;
+use crate::ui::fields::{missing_right, required_field, result_area};
+use crate::ui::shell::{Head, Section, Site, Tone, document};
+use crate::ui::words::text;
 
 /// What the form shows.
 #[derive(Debug, Clone, Default)]

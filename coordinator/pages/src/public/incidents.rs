@@ -1,9 +1,9 @@
 //! Selects the outages that users see, and describes them. The status page and its feed share both.
 
 use super::model::{PublicStatus, Service, ServiceOutage, ServiceState};
-use crate::downtime::Downtime;
-use crate::times::{Now, Zone};
-use crate::words::duration;
+use crate::health::downtime::Downtime;
+use crate::ui::times::{Now, Zone};
+use crate::ui::words::duration;
 
 /// An outage with its service.
 pub(super) struct Incident<'a> {

@@ -4,7 +4,7 @@
 use maud::{Markup, html};
 use probity_proto::text::is_active;
 
-use crate::words::text;
+use crate::ui::words::text;
 
 pub(super) fn with_links(written: &str) -> Markup {
     let mut parts = Vec::new();

@@ -7,10 +7,10 @@ use maud::{Markup, html};
 use super::incidents::{Incident, incidents};
 use super::model::{Day, News, PublicStatus, Service, ServiceState};
 use super::news_text::with_links;
-use crate::downtime::Downtime;
-use crate::shell::{NO_PAGE, Tone, skeleton};
-use crate::times::{Now, Zone, date, moment};
-use crate::words::{names, percent, text};
+use crate::health::downtime::Downtime;
+use crate::ui::shell::{NO_PAGE, Tone, skeleton};
+use crate::ui::times::{Now, Zone, date, moment};
+use crate::ui::words::{names, percent, text};
 
 /// The maximum number of entries in a list of incidents.
 const ENTRIES_MAX: usize = 20;

@@ -6,12 +6,12 @@ use probity_api::Metadata;
 
 use super::model::PublicStatus;
 use super::page::{answer, content};
-use crate::fields::result_area;
-use crate::lists::table::{Columns, contains_words, filter};
-use crate::marks::with_commands;
-use crate::shell::{Head, Section, Site, Tone, document, status_page_path};
-use crate::times::{Now, Zone};
-use crate::words::text;
+use crate::ui::fields::result_area;
+use crate::ui::marks::with_commands;
+use crate::ui::shell::{Head, Section, Site, Tone, document, status_page_path};
+use crate::ui::table::{Columns, contains_words, filter};
+use crate::ui::times::{Now, Zone};
+use crate::ui::words::text;
 
 const COLUMNS: Columns = Columns("of-status-pages", &["Title", "Name", "Visibility"]);
 /// The address that the advice proposes.

@@ -5,11 +5,11 @@ use maud::{Markup, html};
 use probity_api::{Slo, SloUnit};
 
 use super::words::{amount, bad_amount, counted, window};
-use crate::charts::{Axis, Label, Plot, labels, lane, pc, readout, seconds};
-use crate::failures::{cells, headers, link};
-use crate::surroundings::{Event, EventKind, Spending, Surroundings};
-use crate::times::{Now, moment};
-use crate::words::{capitalized, duration, percent};
+use crate::health::outage_cells::{cells, headers, link};
+use crate::ui::charts::{Axis, Label, Plot, labels, lane, pc, readout, seconds};
+use crate::ui::surroundings::{Event, EventKind, Spending, Surroundings};
+use crate::ui::times::{Now, moment};
+use crate::ui::words::{capitalized, duration, percent};
 
 /// The number of time steps that the budget chart uses for the past. The past covers one SLO
 /// window, such as the last 30 days. The forecast covers 1.1 windows, so it has 264 steps.

@@ -8,9 +8,9 @@ use probity_api::{
 };
 
 use super::words::exact_percent;
-use crate::marks::{Mark, mark};
-use crate::shell::{Head, Section, Site, Tone, document, slo_path};
-use crate::words::{percent, text};
+use crate::ui::marks::{Mark, mark};
+use crate::ui::shell::{Head, Section, Site, Tone, document, slo_path};
+use crate::ui::words::{percent, text};
 
 /// The page of an SLO shows this many of its newest periods.
 const NEWEST_MAX: usize = 12;

@@ -4,8 +4,8 @@ use maud::{Markup, html};
 use probity_api::{Sensitivity, Slo, SmallestOutage, Trigger};
 
 use super::words::counted;
-use crate::charts::bar;
-use crate::words::{duration, percent, text};
+use crate::ui::charts::bar;
+use crate::ui::words::{duration, percent, text};
 
 /// The bad shares, in percent, that get a row in the table.
 const PERCENTAGES: [f64; 8] = [100.0, 20.0, 5.0, 2.0, 1.0, 0.5, 0.2, 0.05];

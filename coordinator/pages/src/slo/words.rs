@@ -5,8 +5,8 @@ use maud::{Markup, html};
 use probity_api::{Object, Slo, SloUnit};
 use probity_proto::{percent, times};
 
-use crate::shell::probe_path;
-use crate::words::{count, duration, text, thousands};
+use crate::ui::shell::probe_path;
+use crate::ui::words::{count, duration, text, thousands};
 
 /// The noun for a unit: `runs`, `events` or `time`.
 pub(crate) fn counted(unit: &SloUnit) -> String {

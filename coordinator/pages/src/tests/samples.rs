@@ -6,7 +6,7 @@ use schemars::generate::SchemaSettings;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::surroundings::{Event, EventKind, Spending, Surroundings};
+use crate::ui::surroundings::{Event, EventKind, Spending, Surroundings};
 use crate::{
     Group, Incident, Namespaces, Overview, Permissions, ProbeRow, ProbeTable, Site, SloPage,
 };

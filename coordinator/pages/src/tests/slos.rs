@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::head;
 use super::samples::{self, of, site};
 use super::truth::words;
-use crate::surroundings::{Event, EventKind, Spending, Surroundings};
+use crate::ui::surroundings::{Event, EventKind, Spending, Surroundings};
 use crate::*;
 
 fn on_metrics() -> Value {

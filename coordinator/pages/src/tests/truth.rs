@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::head;
 use super::samples::{self, alert, alert_in, of, outage, site, view};
-use crate::surroundings::{Event, Surroundings};
+use crate::ui::surroundings::{Event, Surroundings};
 use crate::*;
 
 const UP: (usize, &str) = (21, "up");

@@ -1,0 +1,6 @@
+//! The pages about probers, coordinators and zones.
+
+pub(crate) mod invitation_form;
+pub(crate) mod own_health;
+pub(crate) mod page;
+pub(crate) mod zones;

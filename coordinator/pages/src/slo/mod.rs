@@ -1,0 +1,8 @@
+//! The page, the report and the list of SLOs.
+
+mod budget;
+pub(crate) mod list;
+pub(crate) mod page;
+mod periods;
+mod sensitivity;
+mod words;

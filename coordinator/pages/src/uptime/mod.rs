@@ -1,0 +1,3 @@
+//! The report about uptime.
+
+pub(crate) mod report;
