@@ -337,7 +337,7 @@ impl Node {
 
     /// Runs a closure on the state, on the replica's thread. This blocks Raft. So if a read takes
     /// longer as the state grows, the caller must split it into several queries
-    /// (`api/src/incremental.rs`).
+    /// (`api/src/read/incremental.rs`).
     pub async fn query<T: Send + 'static>(
         &self,
         look: impl FnOnce(&State, &Live<'_>) -> T + Send + 'static,

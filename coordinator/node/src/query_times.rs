@@ -87,7 +87,7 @@ impl QueryTimes {
         if cfg!(debug_assertions) {
             panic!(
                 "the read {look} blocked the replica's thread for {took_ms} ms: do it in pieces \
-                 (api/src/incremental.rs)"
+                 (api/src/read/incremental.rs)"
             );
         }
     }

@@ -9,7 +9,7 @@ use probity_api::why::AlertStep;
 use probity_api::{HealthState, Object, Probe, Slo, SloUnit};
 use probity_coordinator_api as api;
 use probity_coordinator_api::history::Period;
-use probity_coordinator_api::slos::compliance::{self, Asked};
+use probity_coordinator_api::slo::compliance::{self, Asked};
 use probity_core::checks::records_of_probe;
 use probity_pages::{FEW_PROBES, Grouping, Incident, Link, Overview, ProbePage, Search, SloPage};
 use serde::Deserialize;

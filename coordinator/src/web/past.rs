@@ -143,7 +143,7 @@ impl Reader {
     ) -> Result<Surroundings, Problem> {
         let (namespace, slo, node) = (namespace.to_owned(), slo.to_owned(), &self.shared.node);
         let found =
-            node.query(move |state, _| api::slos::events::of_objective(state, &namespace, &slo));
+            node.query(move |state, _| api::slo::events::of_objective(state, &namespace, &slo));
         let trace_url = self.shared.operator.config.links.trace_url.clone();
         Ok(Surroundings { trace_url, ..found.await? })
     }

@@ -7,7 +7,7 @@ use axum::routing::{MethodRouter, get};
 use axum::{Extension, Router};
 use jiff::tz::TimeZone;
 use probity_api::UptimeReport;
-use probity_coordinator_api::slos::compliance::parse_month;
+use probity_coordinator_api::slo::compliance::parse_month;
 use probity_coordinator_api::{self as api, Scope, UptimeQuery};
 use serde::Deserialize;
 

@@ -12,9 +12,9 @@ use probity_proto::v1::{CheckRecord, Reason, Verdict};
 use probity_proto::zone;
 
 use super::state::{Alerted, Assessor, counted_votes, failing_votes, find_cover, has_prober};
-use crate::convert::time;
-use crate::zones::names;
-use crate::{evidence, triggers};
+use super::{evidence, triggers};
+use crate::fleet::zones::names;
+use crate::read::convert::time;
 
 /// The whole status of a check.
 pub(crate) fn describe(assessor: &mut Assessor, state: &State, check: &CheckRecord) -> Health {

@@ -18,11 +18,13 @@
 //! adds the time, the reason and the extent. `probe.rs` and `service.rs` combine several checks.
 
 mod details;
+pub(crate) mod evidence;
 mod probe;
 mod service;
 mod state;
 #[cfg(test)]
 mod tests;
+pub(crate) mod triggers;
 
 pub(crate) use details::{describe, uncounted_zones};
 pub use probe::Ranked;

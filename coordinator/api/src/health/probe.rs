@@ -6,7 +6,7 @@ use probity_core::{State, alerting, checks, maintenance};
 use probity_proto::v1::{CheckRecord, Resource};
 
 use super::state::{Assessor, find_cover};
-use crate::convert::time;
+use crate::read::convert::time;
 
 /// How many targets a status names.
 const TARGETS_MAX: usize = 10;

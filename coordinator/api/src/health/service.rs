@@ -12,7 +12,7 @@ use probity_proto::v1::{CheckRecord, Verdict};
 use super::details::describe;
 use super::probe::extend;
 use super::state::{Assessor, has_failing_zone, kept_verdict, windows};
-use crate::convert::time;
+use crate::read::convert::time;
 
 /// The zones are read for this many failing targets of each probe, which keeps the read short.
 const TARGETS_IN_DETAIL: usize = 100;

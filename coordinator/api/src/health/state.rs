@@ -13,7 +13,7 @@ use probity_proto::ResourceKind;
 use probity_proto::reason::Class;
 use probity_proto::v1::*;
 
-use crate::incremental::{StateReader, fold};
+use crate::read::incremental::{StateReader, fold};
 
 /// The checks for which some prober is failing or down. One pass over the votes is much faster than
 /// a search for the votes of each check.

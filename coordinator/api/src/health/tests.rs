@@ -8,9 +8,11 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
 use super::{Assessor, describe, of_service, rank};
-use crate::checks::{self, ProbeSum};
-use crate::convert::timestamp;
-use crate::{alerts, evaluation};
+use crate::alerting::alerts;
+use crate::probe::checks;
+use crate::probe::checks::ProbeSum;
+use crate::probe::evaluation;
+use crate::read::convert::timestamp;
 
 const INTERVAL_US: i64 = 10_000_000;
 
@@ -118,7 +120,7 @@ impl Lab {
             all.push(checks::check(state, check, health, evaluation::summary(state, check)));
         }
         let status = wire::Probe { checks: Some(all), ..sum.status() };
-        crate::item::named("Probe", "default", "shop").with(status)
+        crate::read::item::named("Probe", "default", "shop").with(status)
     }
 
     /// The status of the probe. The overview must find the same word.

@@ -1,0 +1,171 @@
+//! `/api/v1/zones`: the table of checks and zones.
+//!
+//! One pass over the checks ranks and counts them. Only the rows of the requested page are then
+//! built, so the size of an answer does not depend on the number of probes.
+
+use std::collections::BTreeMap;
+
+use probity_api::{Answer, ZoneColumn, ZoneRow, ZoneTable};
+use probity_coordinator_node::{Live, ProposeError};
+use probity_core::checks::zones::view::{self, ZoneView};
+use probity_core::{State, alerting, checks, maintenance, resource_key};
+use probity_pages::contains_words;
+use probity_proto::ResourceKind;
+use probity_proto::v1::{CheckRecord, Verdict};
+use probity_resources::proposal::Vantage;
+
+use super::cells::{cell, is_gap};
+use crate::fleet::as_of::as_of;
+use crate::read::convert::verdict;
+use crate::read::incremental::{StateReader, fold};
+use crate::read::owner_texts;
+use crate::read::owner_texts::searched_text;
+use crate::read::scope::Scope;
+
+/// With 16 zones, one read of the state builds 1,600 cells.
+const ROWS_PER_PAGE: usize = 100;
+
+/// The part of the table that a reader asks for.
+#[derive(Debug, Default)]
+pub struct TableQuery {
+    /// `None`: all namespaces that the reader may see.
+    pub namespace: Option<String>,
+    /// Words that the name of a check or the labels of its probe must contain.
+    pub words: String,
+    /// The number of the page, from 1. A number beyond the end means the last page.
+    pub page: usize,
+}
+
+/// The order of the rows.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Rank {
+    Down,
+    FailsInZone,
+    Incomplete,
+    NotCounted,
+    Up,
+    /// It is paused, or only lacks a role.
+    Idle,
+}
+
+struct Reading {
+    scope: Scope,
+    query: TableQuery,
+    fleet_zones: usize,
+    confined: usize,
+    columns: BTreeMap<String, ZoneColumn>,
+    found: Vec<(Rank, String)>,
+}
+
+pub(crate) async fn read(
+    node: &impl StateReader,
+    scope: &Scope,
+    query: TableQuery,
+) -> Result<Answer<ZoneTable>, ProposeError> {
+    let scope = scope.clone();
+    let begin =
+        |state: &State, live: &Live<'_>| (Reading::begin(state, scope, query), as_of(state, live));
+    let (reading, as_of) = node.read_state("api::zones", begin).await?;
+    let Reading { query, confined, columns, mut found, .. } =
+        fold(node, |state| &state.checks, reading, Reading::see).await?;
+    found.sort_by_key(|(rank, _)| *rank);
+    let up_to = |worst: Rank| found.partition_point(|(rank, _)| *rank <= worst);
+    let failing = up_to(Rank::FailsInZone);
+    let incomplete = up_to(Rank::Incomplete) - failing;
+    let total = found.len();
+    let pages = total.div_ceil(ROWS_PER_PAGE).max(1);
+    let page = query.page.clamp(1, pages);
+    let shown: Vec<_> = found.drain((page - 1) * ROWS_PER_PAGE..).take(ROWS_PER_PAGE).collect();
+    let build = move |state: &State, _: &Live<'_>| {
+        shown.iter().filter_map(|(_, name)| Some(row(state, state.checks.get(name)?))).collect()
+    };
+    let rows = node.read_state("api::zones", build).await?;
+    let mut zones: Vec<_> = columns.into_iter().map(|(name, c)| ZoneColumn { name, ..c }).collect();
+    zones.sort_by_key(|zone| (zone.failing == 0, zone.lacking == 0));
+    let body = ZoneTable { total, failing, incomplete, confined, page, pages, zones, rows };
+    Ok(Answer { as_of, body })
+}
+
+impl Reading {
+    fn begin(state: &State, scope: Scope, query: TableQuery) -> Reading {
+        let fleet = view::of_fleet(state);
+        let columns = fleet.iter().map(|zone| (zone.to_string(), ZoneColumn::default())).collect();
+        Reading { scope, query, fleet_zones: fleet.len(), confined: 0, columns, found: Vec::new() }
+    }
+
+    fn matches(&self, state: &State, check: &CheckRecord) -> bool {
+        let TableQuery { namespace, words, .. } = &self.query;
+        let labels = || {
+            let key = resource_key(ResourceKind::Probe.name(), &check.namespace, &check.probe);
+            state.resources.get(&key).map(searched_text).unwrap_or_default()
+        };
+        self.scope.may_read(&check.namespace)
+            && namespace.as_ref().is_none_or(|wanted| *wanted == check.namespace)
+            && checks::push_spec(check).is_none()
+            && (words.is_empty() || contains_words(&[&check.check, &labels()], words))
+    }
+
+    fn see(&mut self, state: &State, _: &Live<'_>, check: &CheckRecord) {
+        if !self.matches(state, check) {
+            return;
+        }
+        let zones = view::of_check(state, check);
+        let rank = rank(state, check, &zones);
+        for zone in &zones {
+            let column = self.columns.entry(zone.zone.to_owned()).or_default();
+            if zone.counts && rank != Rank::Idle {
+                column.failing += usize::from(zone.failing_since_us.is_some());
+                column.lacking += usize::from(is_gap(zone));
+            }
+        }
+        self.confined += usize::from(self.fleet_zones > 1 && is_confined(check));
+        self.found.push((rank, check.check.clone()));
+    }
+}
+
+fn is_confined(check: &CheckRecord) -> bool {
+    let placement = check.placement.as_ref();
+    placement.is_some_and(|p| p.count == 1 && p.zones.is_empty() && p.selector.is_none())
+        && check.spec.as_ref().is_some_and(|spec| Vantage::of(spec) == Vantage::AllZones)
+}
+
+fn is_paused(state: &State, check: &CheckRecord) -> bool {
+    maintenance::pause_of_check(state, check).is_some()
+}
+
+fn rank(state: &State, check: &CheckRecord, zones: &[ZoneView<'_>]) -> Rank {
+    let own = match check.verdict() {
+        Verdict::Down if alerting::is_standby(state, check) => return Rank::Idle,
+        Verdict::Unknown if is_paused(state, check) => return Rank::Idle,
+        Verdict::Down => Rank::Down,
+        Verdict::Unknown => Rank::Incomplete,
+        Verdict::Up => Rank::Up,
+    };
+    let of_zone = |zone: &ZoneView<'_>| match (zone.counts, is_gap(zone)) {
+        (true, _) if zone.failing_since_us.is_some() => Rank::FailsInZone,
+        (true, true) => Rank::Incomplete,
+        (false, true) => Rank::NotCounted,
+        (_, false) => Rank::Up,
+    };
+    zones.iter().map(of_zone).fold(own, Rank::min)
+}
+
+fn row(state: &State, check: &CheckRecord) -> ZoneRow {
+    ZoneRow {
+        namespace: check.namespace.clone(),
+        probe: check.probe.clone(),
+        name: check.check.split_once('/').unwrap_or_default().1.to_owned(),
+        display_name: display_name(state, check),
+        verdict: verdict(check.verdict()),
+        paused: is_paused(state, check),
+        cells: view::of_check(state, check).iter().map(cell).collect(),
+    }
+}
+
+fn display_name(state: &State, check: &CheckRecord) -> Option<String> {
+    let key = resource_key(ResourceKind::Probe.name(), &check.namespace, &check.probe);
+    let written = owner_texts::display_name(state.resources.get(&key)?)?;
+    let name = written.as_str().filter(|name| !name.trim().is_empty())?;
+    let slash = if check.target_key.is_empty() { "" } else { "/" };
+    Some(format!("{name}{slash}{}", check.target_key))
+}

@@ -1,0 +1,5 @@
+//! Incidents, with their timelines.
+
+pub(crate) mod incidents;
+pub(crate) mod page_data;
+mod timeline;

@@ -1,0 +1,120 @@
+//! Reads an incident for its web page, to which the notifications link. The number of any of its
+//! episodes leads to the same page.
+
+use std::collections::BTreeSet;
+
+use probity_api::{self as wire, Episode, Object};
+use probity_coordinator_node::{Live, Node, ProposeError};
+use probity_core::State;
+use probity_core::alerting::failure::HasFailure;
+use probity_core::alerting::outage::{self, Status};
+use probity_core::alerting::{incidents, news};
+use probity_pages::Affected;
+use probity_proto::alert_source::{AlertSource, HasSource};
+use probity_proto::v1::EpisodeRecord;
+
+use super::incidents::in_full;
+use crate::alerting::alerts;
+use crate::read::error::{ViewError, not_found};
+use crate::read::owner_texts::{shown_name, with_display_name};
+use crate::read::scope::Scope;
+
+/// Maximum number of alerts whose instructions and links the page shows.
+const RELATED_MAX: usize = 10;
+/// Maximum number of probes and targets whose errors the page shows.
+const AFFECTED_MAX: usize = 100;
+
+/// An incident, and the alerts that its page describes.
+#[derive(Debug, Clone)]
+pub struct Incident {
+    /// The incident, as the API returns it.
+    pub whole: Object<wire::Incident>,
+    /// The episode whose number was asked for.
+    pub asked: EpisodeRecord,
+    /// The alert that the page is about: the first one that is still failing, or else open.
+    pub main: Object<Episode>,
+    /// The name of the probe of `main`.
+    pub probe: Option<String>,
+    /// The episode of `main`, and then the other episodes about the same probe.
+    pub related: Vec<EpisodeRecord>,
+    /// The probes and targets of the incident. Those that still fail come first.
+    pub affected: Vec<Affected>,
+    /// How many did not fit into `affected`.
+    pub affected_more: usize,
+}
+
+/// Reads the incident of the episode with this number, if `scope` may see its namespace.
+pub(crate) async fn incident(
+    node: &Node,
+    scope: &Scope,
+    namespace: String,
+    number: u64,
+) -> Result<Result<Incident, ViewError>, ProposeError> {
+    if let Err(refused) = scope.must_see(&namespace) {
+        return Ok(Err(refused));
+    }
+    let missing = not_found(format!(
+        "incident {number} of namespace {namespace} does not exist; only the latest 500 are kept"
+    ));
+    let scope = scope.clone();
+    let look = move |state: &State, _: &Live<'_>| find(state, &namespace, number, &scope);
+    Ok(node.query(look).await?.ok_or(missing))
+}
+
+fn find(state: &State, namespace: &str, number: u64, scope: &Scope) -> Option<Incident> {
+    let incident = incidents::find(state, namespace, number)?.within(|of| scope.may_read(of))?;
+    let asked = incident.own().filter(|episode| episode.namespace == namespace);
+    let asked = asked.min_by_key(|episode| episode.number != number)?.clone();
+    let is_failing =
+        |e: &&EpisodeRecord| outage::of(state, e).is_some_and(|o| o.status == Status::Failing);
+    // The stored evidence of an alert that was taken over is about another outage.
+    let own = || incident.current().filter(|episode| episode.continued_in == 0);
+    let main = incident.open().find(is_failing);
+    let main = main.or_else(|| own().min_by_key(|episode| !episode.is_ongoing()));
+    let main = main.unwrap_or(incident.lead());
+    let probe = news::probe_of(state, main);
+    let others = incident.current().filter(|e| {
+        e.id != main.id
+            && e.namespace == main.namespace
+            && news::probe_of(state, e) == probe
+            && (probe.is_some() || e.slo == main.slo)
+    });
+    let mut all: Vec<&EpisodeRecord> = incident.current().collect();
+    all.sort_by_cached_key(|e| (!is_failing(e), e.continued_in != 0, !e.is_ongoing()));
+    let (affected, affected_more) = find_affected(state, &all);
+    Some(Incident {
+        affected,
+        affected_more,
+        whole: in_full(state, &incident),
+        asked,
+        main: alerts::episode(state, &with_display_name(state, main)),
+        probe: probe.map(str::to_owned),
+        related: [main]
+            .into_iter()
+            .chain(others)
+            .take(RELATED_MAX)
+            .map(|episode| crate::read::owner_texts::add(state, episode.clone()))
+            .collect(),
+    })
+}
+
+/// Describes the first episode of each probe and target. Also returns how many exceed the limit.
+fn find_affected(state: &State, episodes: &[&EpisodeRecord]) -> (Vec<Affected>, usize) {
+    let mut seen = BTreeSet::new();
+    let mut affected = Vec::new();
+    for &episode in episodes {
+        let Some(probe) = news::probe_of(state, episode) else { continue };
+        let target =
+            if let AlertSource::Probe { target, .. } = episode.source() { target } else { "" };
+        if seen.insert((&episode.namespace, probe, target)) && affected.len() < AFFECTED_MAX {
+            affected.push(Affected {
+                namespace: episode.namespace.clone(),
+                probe: probe.to_owned(),
+                shown_name: shown_name(state, &episode.namespace, probe),
+                target: target.to_owned(),
+                episode: alerts::episode(state, episode).status,
+            });
+        }
+    }
+    (affected, seen.len().saturating_sub(AFFECTED_MAX))
+}

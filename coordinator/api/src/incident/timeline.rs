@@ -1,0 +1,218 @@
+//! Builds the one timeline of an incident from its outage, the timelines of its alerts, and its
+//! notes. What happened to several alerts at once, such as an acknowledgement, is one entry.
+
+use std::collections::BTreeSet;
+
+use probity_api::{IncidentEvent, IncidentEventKind as Kind};
+use probity_core::State;
+use probity_core::alerting::incidents::Incident;
+use probity_core::annotations::is_note;
+use probity_proto::times::duration;
+use probity_proto::v1::{AnnotationRecord, Ending, EpisodeEvent, EpisodeEventKind, EpisodeRecord};
+use probity_proto::zone;
+
+use crate::health::evidence::counts_runs;
+use crate::read::convert::{text, timestamp};
+
+/// A long timeline keeps this many entries at each end.
+const END_MAX: usize = 100;
+/// A prober that came or went this long before an incident may explain it.
+const PROBERS_BEFORE_US: i64 = 300_000_000;
+/// The rollout of a large fleet must not bury the other entries.
+const PROBER_ENTRIES_MAX: usize = 20;
+
+/// The notes on any episode of an incident, oldest first.
+pub(crate) fn notes<'a>(state: &'a State, incident: &Incident<'_>) -> Vec<&'a AnnotationRecord> {
+    let numbers = incident.own().flat_map(|e| [(e, e.number), (e, incident.number())]);
+    let subjects: BTreeSet<(&str, String)> =
+        numbers.map(|(e, number)| (e.namespace.as_str(), format!("Incident/{number}"))).collect();
+    let notes = state.annotations.iter().filter(|annotation| is_note(&annotation.subject));
+    notes.filter(|a| subjects.contains(&(a.namespace.as_str(), a.subject.clone()))).collect()
+}
+
+/// The timeline, oldest first.
+pub(crate) fn of(state: &State, incident: &Incident<'_>) -> Vec<IncidentEvent> {
+    let mut entries = Vec::new();
+    let [first, again] = match incident.own().all(counts_runs) {
+        true => ["the first run failed", "runs failed again"],
+        false => ["the failures began", "the failures began again"],
+    };
+    for period in incident.periods(state) {
+        let began = if entries.is_empty() { first } else { again };
+        entries.push(entry(period.start_us, Kind::Began, began.to_owned()));
+        if let Some(good_us) = period.good_us {
+            let length = duration(period.end_us().abs_diff(period.start_us));
+            let text = match period.is_end_seen {
+                true => format!("the failures ended after {length}"),
+                false => {
+                    format!("the failures ended in a time without data, after at least {length}")
+                }
+            };
+            entries.push(entry(good_us, Kind::Recovered, text));
+        }
+    }
+    let (from_us, until_us) = (incident.opened_at_us(), incident.resolved_at_us());
+    let mut seen = BTreeSet::new();
+    for episode in incident.episodes() {
+        // An alert can outlast its incident, and under command version 2 go on in the next.
+        let is_within = |event: &&EpisodeEvent| {
+            let is_inside = |at_us| at_us >= from_us && until_us.is_none_or(|until| at_us <= until);
+            episode.continued_in == 0 && is_inside(episode.resolved_at_us) || is_inside(event.at_us)
+        };
+        for event in episode.timeline.iter().filter(is_within) {
+            let entry = of_event(episode, event);
+            // An alert that joins an escalated incident does not escalate it again.
+            let at = (entry.kind != Kind::Escalated).then_some(entry.at);
+            if entry.alert.is_some() || seen.insert((at, entry.text.clone())) {
+                entries.push(entry);
+            }
+        }
+    }
+    for note in notes(state, incident) {
+        let by = if note.author.is_empty() { &note.actor } else { &note.author };
+        let text = format!("{by}: {}", note.text);
+        entries.push(IncidentEvent { by: Some(by.clone()), ..entry(note.at_us, Kind::Note, text) });
+    }
+    entries.extend(of_probers(state, incident));
+    entries.sort_by_key(|entry| entry.at);
+    if entries.len() > 2 * END_MAX {
+        entries.drain(END_MAX..entries.len() - END_MAX);
+    }
+    entries
+}
+
+/// What happened to probers shortly before and during an incident.
+fn of_probers(state: &State, incident: &Incident<'_>) -> Vec<IncidentEvent> {
+    let began_us = incident.outage(state).map_or(incident.opened_at_us(), |outage| outage.start_us);
+    let period = began_us - PROBERS_BEFORE_US..=incident.resolved_at_us().unwrap_or(i64::MAX);
+    let mut events =
+        state.events.iter().filter(|e| e.kind == "prober" && period.contains(&e.at_us));
+    let mut entries = Vec::new();
+    for event in events.by_ref().take(PROBER_ENTRIES_MAX) {
+        let name = event.subject.trim_start_matches("Prober/");
+        let zone = state.probers.get(name).map(zone::of).filter(|zone| !zone.is_empty());
+        let place = zone.map(|zone| format!(" in zone {zone}")).unwrap_or_default();
+        let text = format!("prober {name}{place} {}", event.message);
+        entries.push(entry(event.at_us, Kind::Prober, text));
+    }
+    if let Some(next) = events.next() {
+        let text =
+            format!("additional prober changes: {}; see `probity events`", 1 + events.count());
+        entries.push(entry(next.at_us, Kind::Prober, text));
+    }
+    entries
+}
+
+fn entry(at_us: i64, kind: Kind, text: String) -> IncidentEvent {
+    IncidentEvent { at: timestamp(at_us), kind, text, ..IncidentEvent::default() }
+}
+
+fn of_event(episode: &EpisodeRecord, event: &EpisodeEvent) -> IncidentEvent {
+    let EpisodeEvent { actor, receiver, reason, .. } = event;
+    let alert = format!("{}/{}", episode.slo, episode.rule);
+    let place = if receiver.is_empty() { String::new() } else { format!(" in {receiver}") };
+    let why = if reason.is_empty() { String::new() } else { format!(": {reason}") };
+    let (kind, sentence) = match event.kind() {
+        EpisodeEventKind::Fired if episode.reported_late => {
+            (Kind::Fired, format!("{alert} would have fired, but the runs were reported only now"))
+        }
+        EpisodeEventKind::Fired => (Kind::Fired, format!("{alert} fired")),
+        EpisodeEventKind::FiredAgain => (Kind::Fired, format!("{alert} fired again")),
+        EpisodeEventKind::Cooling => (Kind::CoolingDown, format!("{alert} began to cool down")),
+        EpisodeEventKind::Resolved => {
+            let how = match episode.ending() {
+                Ending::Recovered => "resolved",
+                Ending::Deleted => "was deleted while it fired",
+                Ending::ZoneRemoved => "ended because a failing zone was removed",
+                Ending::Replaced => "went on as a new alert",
+            };
+            (Kind::Resolved, format!("{alert} {how}"))
+        }
+        EpisodeEventKind::Acknowledged => {
+            (Kind::Acknowledged, format!("{actor} acknowledged{place}{why}"))
+        }
+        EpisodeEventKind::Unacknowledged => {
+            (Kind::Unacknowledged, format!("{actor} withdrew the acknowledgement{place}"))
+        }
+        EpisodeEventKind::Notified => (Kind::Notified, format!("alert delivered to {receiver}")),
+        EpisodeEventKind::NotifiedResolved => {
+            (Kind::Notified, format!("resolution delivered to {receiver}"))
+        }
+        EpisodeEventKind::Reminded => (Kind::Reminded, format!("a reminder for {receiver}")),
+        EpisodeEventKind::Escalated => (Kind::Escalated, format!("escalated to {receiver}")),
+    };
+    let is_of_alert = matches!(kind, Kind::Fired | Kind::CoolingDown | Kind::Resolved);
+    IncidentEvent {
+        alert: is_of_alert.then_some(alert),
+        by: text(actor),
+        receiver: text(receiver),
+        ..entry(event.at_us, kind, sentence)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use probity_core::Record;
+    use probity_core::alerting::incidents;
+
+    use super::*;
+
+    #[test]
+    fn recovery_has_the_time_of_the_first_good_run() {
+        const S: i64 = 1_000_000;
+        // The probe is deleted while it fails; the runs go on; the probers stop for 70 s.
+        for (good_s, wanted) in [(0, None), (35, Some(35)), (100, Some(100))] {
+            let mut state = State::new();
+            let outage = probity_proto::v1::BadRuns {
+                first_us: 10 * S,
+                last_us: 30 * S,
+                bad: 5,
+                interval_us: 5 * S as u64,
+                good_after: u64::from(good_s > 0),
+                first_good_us: good_s * S,
+                ..Default::default()
+            };
+            let episode = EpisodeRecord {
+                id: "default/shop/page#1".to_owned(),
+                number: 1,
+                resolved_at_us: 200 * S,
+                outage: Some(outage),
+                ..EpisodeRecord::default()
+            };
+            let stored = prost::Message::encode_to_vec(&episode);
+            state.load(EpisodeRecord::TABLE, &episode.id, &stored).expect("an episode");
+
+            let timeline = of(&state, &incidents::all(&state)[&1]);
+
+            let recovered = timeline.iter().find(|entry| entry.kind == Kind::Recovered);
+            assert_eq!(recovered.map(|entry| entry.at.as_second()), wanted);
+        }
+    }
+
+    #[test]
+    fn incident_escalates_to_each_receiver_once() {
+        let mut state = State::new();
+        for (number, receiver) in [(1, "second"), (2, "second"), (3, "third")] {
+            let escalated = EpisodeEvent {
+                at_us: number as i64 * 1_000_000,
+                kind: EpisodeEventKind::Escalated as i32,
+                receiver: receiver.to_owned(),
+                ..EpisodeEvent::default()
+            };
+            let episode = EpisodeRecord {
+                id: format!("default/shop/page#{number}"),
+                number,
+                incident: 1,
+                timeline: vec![escalated],
+                ..EpisodeRecord::default()
+            };
+            let stored = prost::Message::encode_to_vec(&episode);
+            state.load(EpisodeRecord::TABLE, &episode.id, &stored).expect("an episode");
+        }
+
+        let timeline = of(&state, &incidents::all(&state)[&1]);
+
+        let said: Vec<_> = timeline.iter().map(|e| (e.at.as_second(), e.text.as_str())).collect();
+        assert_eq!(said, [(1, "escalated to second"), (3, "escalated to third")]);
+    }
+}

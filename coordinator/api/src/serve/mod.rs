@@ -1,0 +1,12 @@
+//! Parses a request, and calls the subjects that build its response.
+
+pub(crate) mod answer;
+pub(crate) mod boxed;
+#[cfg(any(test, feature = "fixed-state"))]
+pub(crate) mod fixed_state;
+mod items;
+mod listing;
+mod lists;
+pub(crate) mod request;
+#[cfg(test)]
+mod split_reads_tests;

@@ -1,0 +1,4 @@
+//! The history of probes, and the report about their uptime.
+
+pub mod history;
+pub(crate) mod report;
