@@ -8,8 +8,8 @@ use probity_proto::v1::{BrowserEdit, Resource};
 use probity_rpc::v1::{ApplyReply, RemovalRequest, SaveResourceRequest};
 use tonic::{Request, Status};
 
-use super::browser_edits::editing;
-use super::change_report::key_of;
+use super::resources::browser_edits::editing;
+use super::resources::change_report::key_of;
 use super::service::OperatorService;
 
 impl OperatorService {

@@ -1,49 +1,16 @@
 //! The gRPC services for operators. They let an operator change resources, run game days, end all
 //! faults, read the state and manage access. Short handlers are in this file. Longer handlers are
-//! in separate files, one for each subject.
+//! in the folder of their subject.
 
-mod access_service;
-mod alerts;
-mod annotate;
-mod approvals;
-mod auto_members;
-mod browser_edits;
-pub(crate) mod change_report;
-mod changes;
-mod diagnosis;
-mod drills;
-mod fault_rights;
-mod file_problems;
-mod form_cluster;
+mod access;
+mod alerting;
+mod fleet;
 mod form_writes;
-mod from_pages;
-mod game_day_notes;
-mod game_days;
-mod halt;
-mod invitations;
-mod maintenance_start;
-mod members;
-mod observed;
-mod own_host;
-mod own_zone;
-mod owned_slos;
-mod paging_review;
-mod placements;
-mod probe_forms;
+mod gameday;
+mod probe;
 mod reads;
-mod receiver_forms;
-mod receiver_test;
-mod recordings;
-mod repair;
-pub(crate) mod review;
-mod roll_call;
+mod resources;
 mod service;
-mod stop;
-mod takeover;
-mod trials;
-mod unusable_targets;
-mod watch_body;
-mod watches;
 
 use std::pin::Pin;
 
@@ -56,7 +23,9 @@ use probity_rpc::v1::*;
 use tonic::{Request, Response, Status};
 
 use crate::auth::Admitted;
-pub(crate) use access_service::AccessService;
+pub(crate) use access::AccessService;
+use alerting::annotate;
+use fleet::own_zone;
 use reads::WatchStream;
 pub(crate) use service::OperatorService;
 

@@ -8,10 +8,10 @@ use probity_rpc::v1::{ReadReply, ReadRequest};
 use tokio::sync::mpsc::error::TrySendError;
 use tonic::{Request, Response, Status};
 
-use super::roll_call;
+use super::fleet::roll_call;
 use super::service::OperatorService;
-use super::watch_body::WatchBody;
-use super::watches::{grpc_message, read_reply};
+use super::service::watch_body::WatchBody;
+use super::service::watches::{grpc_message, read_reply};
 use crate::auth::{Admitted, LastingAccess, replaced_body};
 use crate::leader::prometheus::again::read_again;
 use crate::secret_uses::gaps;

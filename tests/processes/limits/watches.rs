@@ -12,7 +12,7 @@ use tonic::{Code, Status, Streaming};
 
 use crate::harness::{Cluster, wait_for};
 
-/// How many watches one identity may have (coordinator/src/grpc/watches.rs).
+/// How many watches one identity may have (coordinator/src/grpc/service/watches.rs).
 const WATCHES_MAX: usize = 32;
 
 struct Console {

@@ -1,0 +1,5 @@
+//! Handles the forms, trials and recordings of probes.
+
+mod forms;
+mod recordings;
+mod trials;

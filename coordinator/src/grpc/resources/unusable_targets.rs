@@ -1,0 +1,81 @@
+//! Decides about probes with a target that can never work, and about scenarios with an alert that
+//! does not exist. A new or changed one is refused. One that is stored already only gets a warning,
+//! so that files of earlier releases still apply.
+
+use std::collections::BTreeMap;
+
+use probity_core::admission::{AdmissionProblem, Change};
+use probity_core::{Record, State, gameday};
+use probity_proto::v1::Resource;
+use probity_proto::v1::resource::Spec;
+use probity_resources::{ParsedResource, Problem};
+
+use super::change_report::key_of;
+
+/// Limit for the problems in a reply, and for its warnings.
+const REPORTED_MAX: usize = 100;
+
+/// The unusable targets of a change.
+#[derive(Default)]
+pub(crate) struct UnusableTargets {
+    /// The key is the index of the resource in the change.
+    by_resource: BTreeMap<usize, Vec<Problem>>,
+    /// The indexes of the resources that are stored as they are.
+    unchanged: Vec<usize>,
+    refused: usize,
+}
+
+impl UnusableTargets {
+    pub(crate) fn of(resources: &[ParsedResource]) -> UnusableTargets {
+        let found = resources.iter().map(ParsedResource::unusable_targets).enumerate();
+        let by_resource = found.filter(|(_, problems)| !problems.is_empty()).collect();
+        UnusableTargets { by_resource, ..UnusableTargets::default() }
+    }
+
+    /// Returns the problems for which the resource with this index is refused.
+    pub(crate) fn review(
+        &mut self,
+        state: &State,
+        change: &Change<'_>,
+        sources: &[ParsedResource],
+        index: usize,
+    ) -> Vec<AdmissionProblem> {
+        let new = &change.puts[index];
+        if let (Some(Spec::Scenario(_)), Some(source)) = (&new.spec, sources.get(index)) {
+            let unknown = gameday::unknown_alerts(state, change, new).into_iter();
+            let problems = unknown.map(|p| source.problem(&p.path, p.message, p.hint));
+            self.by_resource.insert(index, problems.collect());
+        }
+        let Some(problems) = self.by_resource.get(&index) else { return Vec::new() };
+        // Releases differ in how they store a document, and in the defaults that they fill in.
+        let is_same = |old: &Resource| {
+            old.labels == new.labels
+                && (old.spec == new.spec || old.document_json == new.document_json)
+        };
+        if state.resources.get(&new.key()).is_some_and(is_same) {
+            self.unchanged.push(index);
+            return Vec::new();
+        }
+        let reported = &problems[..problems.len().min(REPORTED_MAX - self.refused)];
+        self.refused += reported.len();
+        let refusal = |problem: &Problem| AdmissionProblem {
+            key: key_of(new),
+            path: problem.path.clone(),
+            message: problem.message.clone(),
+            hint: problem.hint.clone(),
+            referrer: None,
+        };
+        reported.iter().map(refusal).collect()
+    }
+
+    /// Forgets the results of [`UnusableTargets::review`].
+    pub(crate) fn start_again(&mut self) {
+        self.unchanged.clear();
+        self.refused = 0;
+    }
+
+    /// The unusable targets of the unchanged probes.
+    pub(crate) fn warnings(&self) -> impl Iterator<Item = &Problem> {
+        self.unchanged.iter().filter_map(|i| self.by_resource.get(i)).flatten().take(REPORTED_MAX)
+    }
+}
