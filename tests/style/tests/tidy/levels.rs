@@ -1,5 +1,5 @@
-//! Holds the order of the modules in `coordinator/src/` and `prober/src/`. Each one uses only those
-//! after it in its crate's list, so they form no circle. Also keeps the groups of `src/cmd/` apart.
+//! Holds the order of the modules in the larger crates and folders. Each one uses only those after
+//! it in its list, so they form no circle. Also keeps the groups of `src/cmd/` apart.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,31 @@ const COORDINATOR: &str = "lib fuzz start web grpc secret_uses drafts form_secre
 /// All modules, the highest first.
 const PROBER: &str = "lib fuzz driver runs config oneshot blackbox copies second_look selfcheck \
     kinds telemetry net run tls secrets connection store error failure";
-const CRATES: [(&str, &str); 2] = [("coordinator/src/", COORDINATOR), ("prober/src/", PROBER)];
+/// The subjects of the web pages, the highest first.
+const PAGES: &str =
+    "lib tests overview public incident probe gameday alerting slo uptime fleet health ui";
+/// The subjects of the read API, the highest first.
+const READS: &str =
+    "lib serve resources overview incident gameday slo probe alerting uptime health fleet read";
+/// The subjects of the API's types, the highest first.
+const TYPES: &str =
+    "lib last_release resources fleet incident gameday probe slo alerting uptime health read";
+/// The subjects of the gRPC handlers, the highest first.
+const HANDLERS: &str =
+    "mod form_writes reads probe gameday alerting resources fleet access service";
+/// The kinds of resources, the highest first.
+const KINDS: &str =
+    "mod scenario status_page maintenance route openslo receiver probe burn_rate_policy";
+/// Each folder with its levels, and a number of imports that shows that the test has read it.
+const FOLDERS: [(&str, &str, usize); 7] = [
+    ("coordinator/src/", COORDINATOR, 100),
+    ("coordinator/src/grpc/", HANDLERS, 50),
+    ("coordinator/api/src/", READS, 100),
+    ("coordinator/pages/src/", PAGES, 100),
+    ("proto/api/src/", TYPES, 50),
+    ("common/resources/src/kinds/", KINDS, 50),
+    ("prober/src/", PROBER, 100),
+];
 
 /// The files of `src/cmd/` that are used outside their group, each with the folders that use it.
 /// This list may only shrink.
@@ -37,7 +61,7 @@ fn module_of<'f>(file: &'f str, folder: &str) -> Option<&'f str> {
 #[test]
 fn each_module_has_a_level() {
     let texts = texts();
-    for (folder, levels) in CRATES {
+    for (folder, levels, _) in FOLDERS {
         let modules: BTreeSet<&str> =
             texts.keys().filter_map(|file| module_of(file, folder)).collect();
 
@@ -48,13 +72,16 @@ fn each_module_has_a_level() {
 #[test]
 fn modules_use_only_lower_levels() {
     let texts = texts();
-    for (folder, levels) in CRATES {
+    for (folder, levels, imports_min) in FOLDERS {
         let depth =
             |file: &str| levels.split(' ').position(|level| Some(level) == module_of(file, folder));
 
-        let mut uses = imports::all_uses(&texts, folder);
+        let (package, _) = folder.split_once("src/").expect("a folder of a crate");
 
-        assert!(uses.len() > 100, "only {} imports were found in {folder}", uses.len());
+        let mut uses = imports::all_uses(&texts, &format!("{package}src/"));
+
+        uses.retain(|(file, _, used)| file.starts_with(folder) && used.starts_with(folder));
+        assert!(uses.len() > imports_min, "only {} imports were found in {folder}", uses.len());
         uses.retain(|(file, _, used)| depth(used) < depth(file));
         assert_eq!(uses, [], "move the used item down; levels: {levels}");
     }
