@@ -13,7 +13,6 @@ mod fleet;
 mod gameday;
 mod health;
 mod incident;
-mod last_release;
 mod probe;
 mod read;
 mod resources;

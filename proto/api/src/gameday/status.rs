@@ -58,7 +58,7 @@ pub struct GameDay {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trace_url: Option<String>,
     /// The events of the game day.
-    #[serde(deserialize_with = "crate::last_release::read_timeline")]
+    #[serde(deserialize_with = "super::last_release::read_timeline")]
     pub timeline: Vec<Happening>,
     /// The expectations of the scenario, with the measured values.
     pub measured: Vec<Measured>,

@@ -20,8 +20,7 @@ const PAGES: &str =
 const READS: &str =
     "lib serve resources overview incident gameday slo probe alerting uptime health fleet read";
 /// The subjects of the API's types, the highest first.
-const TYPES: &str =
-    "lib last_release resources fleet incident gameday probe slo alerting uptime health read";
+const TYPES: &str = "lib resources fleet incident gameday probe slo alerting uptime health read";
 /// The subjects of the gRPC handlers, the highest first.
 const HANDLERS: &str =
     "mod form_writes reads probe gameday alerting resources fleet access service";

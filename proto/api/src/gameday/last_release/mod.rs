@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Deserializer};
 
-use crate::gameday::status::{Happening, HappeningKind};
+use super::status::{Happening, HappeningKind};
 
 /// Reads the timeline of a game day. Release 0.7.0 repeats each `routed` as `delivered`. This drops
 /// the copies, so that no report claims a delivery that was not seen.
