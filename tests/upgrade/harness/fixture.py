@@ -213,7 +213,7 @@ class Maker:
         self.capture(name, ("c1",))
         cluster.start(self.program, "c1")
         paths = ["status", *LISTS.split(), *self.newer_paths]
-        if self.workload.offers("alert", "silence", "--help"):
+        if self.workload.find_command("silence"):
             paths.append("silences")
         if self.workload.offers("annotate", "--help"):
             paths.append("annotations")

@@ -32,6 +32,11 @@ class Workload:
         """Whether the cluster's release has this command."""
         return self.cluster.run(*command).returncode == 0
 
+    def find_command(self, verb: str) -> list[str]:
+        """Returns `ack` or `silence` as the release spells it, or nothing if it has neither."""
+        forms = (["alert", verb], [verb])
+        return next((form for form in forms if self.offers(*form, "--help")), [])
+
     def apply(self, file: str, name: str = "", option: str = "") -> None:
         text = (RESOURCES / file).read_text().replace("NAME", name).replace("OPTION", option)
         text = text.replace("TARGET", f"{self.cluster.host}:{SERVICES_PORT}")
@@ -67,14 +72,14 @@ class Workload:
             self.add_alert("maintained")
             self.cluster.must("maintenance", "start", "maintained", "--for", "3d")
             self.services.down.add("maintained")
-        if self.offers("alert", "silence", "--help"):
+        if silence := self.find_command("silence"):
             self.apply("slo.yaml", "silenced")
-            self.cluster.must("alert", "silence", "silenced/page", "--for", "3d")
+            self.cluster.must(*silence, "silenced/page", "--for", "3d")
             self.wait_for_good_runs("silenced")
             self.services.down.add("silenced")
         self.break_targets("burning", "broken")
-        if self.offers("alert", "ack", "--help"):
-            self.cluster.must("alert", "ack", "burning/page", "--reason", "rolling back")
+        if ack := self.find_command("ack"):
+            self.cluster.must(*ack, "burning/page", "--reason", "rolling back")
         self.game_day = self.pass_game_day()
         wait_for("the held alerts to fire", lambda: self.firing().keys() == self.services.down)
         self.wait_for_notifications()
@@ -82,13 +87,13 @@ class Workload:
     def add_last_changes(self) -> None:
         """Acknowledges, silences and annotates, as far as the release can."""
         cluster = self.cluster
-        if self.offers("alert", "ack", "--help"):
+        if ack := self.find_command("ack"):
             (alert,) = (name for name in cluster.statuses("alerts") if "broken" in name)
-            cluster.must("alert", "ack", alert, "--reason", "on it")
-        if self.offers("alert", "silence", "--help"):
-            cluster.must("alert", "silence", "healed/page", "--for", "3d")
+            cluster.must(*ack, alert, "--reason", "on it")
+        if silence := self.find_command("silence"):
+            cluster.must(*silence, "healed/page", "--for", "3d")
             # Only 0.1.0 accepts a silence for a probe that does not exist yet.
-            cluster.run("alert", "silence", "probe:planned/down", "--for", "3d")
+            cluster.run(*silence, "probe:planned/down", "--for", "3d")
         if self.offers("annotate", "--help"):
             cluster.must("annotate", "the last note")
 
