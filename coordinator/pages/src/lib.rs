@@ -8,8 +8,6 @@
 //! ([`CONTENT_POLICY`]). The pages load one JavaScript file, but show all their content even
 //! without JavaScript.
 
-#![allow(deprecated)]
-
 mod alerting;
 mod fleet;
 mod gameday;

@@ -3,13 +3,13 @@
 
 use std::collections::BTreeSet;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::ui::shell::Site;
 use crate::ui::words::names;
 
 /// Renders the notice, and removes the warnings that it replaces from `remarks`.
-pub(crate) fn notice(site: &Site, remarks: &mut Vec<&str>) -> Markup {
+pub(crate) fn notice(site: &Site, remarks: &mut Vec<&str>) -> Html {
     let mut namespaces = BTreeSet::new();
     for problem in &site.status.problems {
         if let Some(namespace) = &problem.unrouted {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::{List, Maintenance, MaintenancePhase, Metadata, Object, ReceiverReach, Silence};
 use probity_proto::v1::RouteSpec;
 
@@ -118,7 +118,7 @@ fn silenced(silence: &Silence) -> String {
     labels.join(", ")
 }
 
-fn button_cell(site: &Site, path: &str, namespace: &str, name: &str, words: &str) -> Markup {
+fn button_cell(site: &Site, path: &str, namespace: &str, name: &str, words: &str) -> Html {
     html! {
         td.top {
             @if site.may.publish.contains(namespace) {
@@ -128,7 +128,7 @@ fn button_cell(site: &Site, path: &str, namespace: &str, name: &str, words: &str
     }
 }
 
-fn maintenance(site: &Site, one: &Object<Maintenance>) -> Markup {
+fn maintenance(site: &Site, one: &Object<Maintenance>) -> Html {
     let Metadata { namespace, name, created_by, .. } = &one.metadata;
     let field = |key: &str| one.spec.as_ref().and_then(|spec| spec[key].as_str());
     let end = if field("probing") == Some("pause") { "Resume" } else { "End" };
@@ -159,7 +159,7 @@ fn maintenance(site: &Site, one: &Object<Maintenance>) -> Markup {
     }
 }
 
-fn silence(site: &Site, Object { metadata, status, .. }: &Object<Silence>) -> Markup {
+fn silence(site: &Site, Object { metadata, status, .. }: &Object<Silence>) -> Html {
     let Metadata { namespace, name, .. } = metadata;
     html! {
         tr {
@@ -171,7 +171,7 @@ fn silence(site: &Site, Object { metadata, status, .. }: &Object<Silence>) -> Ma
     }
 }
 
-fn receiver(site: &Site, view: &Alerting, of: &Metadata, receiver: &ReceiverReach) -> Markup {
+fn receiver(site: &Site, view: &Alerting, of: &Metadata, receiver: &ReceiverReach) -> Html {
     let Metadata { namespace, name, .. } = of;
     let is_lost = view.lost.contains(&[namespace.clone(), name.clone()]);
     let (state, answer) = match (&receiver.last_error, receiver.last_attempt_at) {

@@ -1,6 +1,6 @@
 //! The table of routes. A row shows which alerts a route matches, and when it notifies whom.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::Metadata;
 use probity_proto::units::format_duration;
 use probity_proto::v1::{RouteHours, RouteSpec};
@@ -19,7 +19,7 @@ pub(super) fn search_text(route: &RouteSpec) -> String {
     parts.join(" ")
 }
 
-pub(super) fn row(of: &Metadata, route: &RouteSpec) -> Markup {
+pub(super) fn row(of: &Metadata, route: &RouteSpec) -> Html {
     html! {
         tr {
             td { (text(&of.name)) " " small { (text(&of.namespace)) } }

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::{List, Member, MemberRole, Object, Prober};
 
 use super::own_health::blindness;
@@ -144,7 +144,7 @@ fn head(site: &Site, fleet: &Fleet) -> Head {
     head
 }
 
-fn zone_summary(zone: &str, probers: &[&Object<Prober>]) -> Markup {
+fn zone_summary(zone: &str, probers: &[&Object<Prober>]) -> Html {
     let healthy = probers.iter().filter(|prober| is_healthy(&prober.status)).count();
     html! {
         summary data-row {
@@ -157,7 +157,7 @@ fn zone_summary(zone: &str, probers: &[&Object<Prober>]) -> Markup {
     }
 }
 
-fn prober_row(prober: &Object<Prober>, fleet: &Fleet, now: Now<'_>) -> Markup {
+fn prober_row(prober: &Object<Prober>, fleet: &Fleet, now: Now<'_>) -> Html {
     let Object { metadata, status, .. } = prober;
     let (state, health) = match (status.alive, status.sick) {
         (false, _) => (
@@ -196,7 +196,7 @@ fn prober_row(prober: &Object<Prober>, fleet: &Fleet, now: Now<'_>) -> Markup {
     }
 }
 
-fn member_row(member: &Object<Member>) -> Markup {
+fn member_row(member: &Object<Member>) -> Html {
     let Object { metadata, status, .. } = member;
     let (state, health) = match problem(status) {
         Some(problem) => (Mark::Soon, problem),

@@ -1,6 +1,6 @@
 //! The table of checks and zones. A working zone shows only its latency, so trouble stands out.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::{Alert, List, Verdict, ZoneCell, ZoneColumn, ZoneCondition, ZoneRow, ZoneTable};
 use probity_proto::zone::{self, ZONES_MAX};
 
@@ -71,7 +71,7 @@ pub fn zones(site: &Site, table: &ZoneTable, alerts: &List<Alert>, words: &str) 
     document(site, &head, &main)
 }
 
-fn grid(table: &ZoneTable, now: Now<'_>) -> Markup {
+fn grid(table: &ZoneTable, now: Now<'_>) -> Html {
     let (shown, others) = table.zones.split_at(table.zones.len().min(ZONES_MAX));
     html! {
         table {
@@ -98,7 +98,7 @@ fn grid(table: &ZoneTable, now: Now<'_>) -> Markup {
     }
 }
 
-fn name(row: &ZoneRow) -> Markup {
+fn name(row: &ZoneRow) -> Html {
     let state = match row.verdict {
         Verdict::Down => Mark::Down,
         Verdict::Up if row.cells.iter().any(|cell| cell.failing_since.is_some()) => Mark::Path,
@@ -114,7 +114,7 @@ fn name(row: &ZoneRow) -> Markup {
     }
 }
 
-fn cell(cell: &ZoneCell, now: Now<'_>) -> Markup {
+fn cell(cell: &ZoneCell, now: Now<'_>) -> Html {
     html! {
         @if cell.condition == ZoneCondition::Up {
             (cell.duration_seconds.map_or("up".to_owned(), duration))

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::HappeningKind::{
     Delivered, Down, Firing, Recovered, Resolved, ToldReplaced, ToldResolved, Undone,
 };
@@ -31,7 +31,7 @@ const BURN_STEPS: usize = 200;
 /// A period on the axis: start, end, CSS class and label.
 type Bar = (f64, f64, &'static str, String);
 
-pub(super) fn chart(day: &GameDay, now: Now<'_>) -> Markup {
+pub(super) fn chart(day: &GameDay, now: Now<'_>) -> Html {
     let newest = day.timeline.iter().map(|event| event.at).max().unwrap_or_default();
     let end = day.ended_at.unwrap_or(now.at).max(newest);
     let mut axis = Axis::new(seconds(day.started_at), seconds(end));
@@ -69,7 +69,7 @@ pub(super) fn chart(day: &GameDay, now: Now<'_>) -> Markup {
 }
 
 /// Draws bars, each with its label inside if the label fits.
-fn bars(axis: &Axis, name: &str, all: &[Bar]) -> Markup {
+fn bars(axis: &Axis, name: &str, all: &[Bar]) -> Html {
     html! {
         svg.bars height="20" role="img" aria-label=(name) {
             @for (from, to, class, word) in all {
@@ -84,7 +84,7 @@ fn bars(axis: &Axis, name: &str, all: &[Bar]) -> Markup {
     }
 }
 
-fn fault(axis: &Axis, fault: &Fault) -> Markup {
+fn fault(axis: &Axis, fault: &Fault) -> Html {
     let to = fault.ended_at.map_or(axis.to, seconds);
     let bar = fault.active_at.map(seconds).map(|from| (from, to, "made", duration(to - from)));
     let what = fault.level.as_ref().unwrap_or(&fault.kind);
@@ -101,7 +101,7 @@ fn fault(axis: &Axis, fault: &Fault) -> Markup {
 }
 
 /// Draws a row for each prober, with a short stroke for a good run and a tall one for a bad run.
-fn runs(axis: &Axis, day: &GameDay, probe: &Lane) -> Markup {
+fn runs(axis: &Axis, day: &GameDay, probe: &Lane) -> Html {
     let probers: BTreeSet<&str> = probe.runs.iter().map(|runs| runs.prober.as_str()).collect();
     let of_class = |wanted| probe.runs.iter().filter(move |runs| runs.reason.class() == wanted);
     let strokes = |wanted: Class, length: u32| -> String {
@@ -168,7 +168,7 @@ fn total(periods: &[(f64, f64)]) -> String {
     duration(periods.iter().map(|(from, to)| to - from).sum())
 }
 
-fn verdict(axis: &Axis, day: &GameDay, probe: &str) -> Markup {
+fn verdict(axis: &Axis, day: &GameDay, probe: &str) -> Html {
     let down = periods(day, probe, [Down, Recovered], axis.to);
     let (mut all, mut up_since) = (Vec::new(), axis.from);
     for (from, to) in &down {
@@ -186,7 +186,7 @@ fn verdict(axis: &Axis, day: &GameDay, probe: &str) -> Markup {
 
 /// Draws the burn rates of an alert. The scale is logarithmic, with the alert's threshold in the
 /// middle.
-fn burn_rate(axis: &Axis, alert: &Lane) -> Markup {
+fn burn_rate(axis: &Axis, alert: &Lane) -> Html {
     let sampled = |of: fn(&BurnSample) -> f64| -> Vec<Option<f64>> {
         let ends = (1..=BURN_STEPS).map(|step| step as f64 / BURN_STEPS as f64);
         ends.map(|x| alert.burns.iter().rfind(|b| axis.x(seconds(b.at)) <= x).map(of)).collect()
@@ -210,7 +210,7 @@ fn burn_rate(axis: &Axis, alert: &Lane) -> Markup {
     lane(&name, &drawing, &value)
 }
 
-fn firing(axis: &Axis, day: &GameDay) -> Markup {
+fn firing(axis: &Axis, day: &GameDay) -> Html {
     let fired = day.timeline.iter().filter(|event| event.what == Firing);
     let of_alert = |alert: &str| {
         let times = periods(day, alert, [Firing, Resolved], axis.to);
@@ -221,7 +221,7 @@ fn firing(axis: &Axis, day: &GameDay) -> Markup {
     html! { @for alert in fired.map(subject).collect::<BTreeSet<_>>() { (of_alert(alert)) } }
 }
 
-fn deliveries(axis: &Axis, day: &GameDay) -> Markup {
+fn deliveries(axis: &Axis, day: &GameDay) -> Html {
     let mut receivers: BTreeMap<&str, Vec<f64>> = BTreeMap::new();
     let is_message = |e: &&Happening| matches!(e.what, Delivered | ToldResolved | ToldReplaced);
     for event in day.timeline.iter().filter(is_message) {

@@ -3,7 +3,7 @@
 //! The visitor stays on the overview, whose live updates show the outage and the alert. The panel
 //! follows the game day, and then links to its report.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::{GameDay, GameDayPhase, List, Object};
 
 use crate::ui::shell::Site;
@@ -17,7 +17,7 @@ pub const NAMESPACE: &str = "default";
 pub const SCENARIO: &str = "shop-outage";
 
 /// Renders nothing outside the demo. `game_days` has the latest one first.
-pub(crate) fn game_day_panel(site: &Site, game_days: &List<GameDay>) -> Markup {
+pub(crate) fn game_day_panel(site: &Site, game_days: &List<GameDay>) -> Html {
     if !site.is_demo || !site.may.start_faults.contains(NAMESPACE) {
         return html! {};
     }
@@ -36,7 +36,7 @@ pub(crate) fn game_day_panel(site: &Site, game_days: &List<GameDay>) -> Markup {
     }
 }
 
-fn progress(day: &Object<GameDay>) -> Markup {
+fn progress(day: &Object<GameDay>) -> Html {
     let path = format!("/gamedays/{NAMESPACE}/{}", day.metadata.name);
     html! {
         p role="status" {

@@ -4,7 +4,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::{Drill, DrillFix, DrillOutcome, DrilledMode, List, Object};
 use probity_proto::text::printable_lines;
 use probity_proto::v1::DrillMode;
@@ -115,7 +115,7 @@ fn head(site: &Site, all: &[Object<Drill>]) -> Head {
 }
 
 /// Starts quick drills of a namespace. They send no notification.
-fn buttons(site: &Site, all: &[Object<Drill>], with_probes: &BTreeSet<String>) -> Markup {
+fn buttons(site: &Site, all: &[Object<Drill>], with_probes: &BTreeSet<String>) -> Html {
     let namespaces = all.iter().map(|drill| drill.metadata.namespace.as_str());
     let namespaces = namespaces.chain(with_probes.iter().map(String::as_str));
     let namespaces: BTreeSet<&str> = namespaces.filter(|n| site.may.drill.contains(n)).collect();
@@ -138,7 +138,7 @@ fn buttons(site: &Site, all: &[Object<Drill>], with_probes: &BTreeSet<String>) -
     }
 }
 
-fn changes(all: &[Object<Drill>]) -> Markup {
+fn changes(all: &[Object<Drill>]) -> Html {
     // Each change has the name of a probe once for each gap.
     let mut changes: BTreeMap<(&str, &str), Vec<&str>> = BTreeMap::new();
     for drill in all {
@@ -186,7 +186,7 @@ fn columns<'d>(rows: &[&'d Object<Drill>]) -> Vec<(&'d str, String)> {
     all.into_iter().map(|name| (name, text(&title(name)))).collect()
 }
 
-fn map(rows: &[&Object<Drill>]) -> Markup {
+fn map(rows: &[&Object<Drill>]) -> Html {
     let (rows, more) = rows.split_at(rows.len().min(ROWS_MAX));
     let columns = columns(rows);
     html! {
@@ -223,7 +223,7 @@ fn map(rows: &[&Object<Drill>]) -> Markup {
     }
 }
 
-fn cell(title: &str, mode: Option<&DrilledMode>) -> Markup {
+fn cell(title: &str, mode: Option<&DrilledMode>) -> Html {
     let (class, word) = match mode.map(|mode| (&mode.outcome, mode)) {
         None | Some((DrillOutcome::NotShown, _)) => ("unshown", "–".to_owned()),
         Some((DrillOutcome::Paged, mode)) => {
@@ -247,7 +247,7 @@ fn cell(title: &str, mode: Option<&DrilledMode>) -> Markup {
 }
 
 /// Each reason for a gap or a doubt of one drill, with its fix.
-fn advice(drill: &Drill) -> Markup {
+fn advice(drill: &Drill) -> Html {
     let mut lines: Vec<(&str, Option<&DrillFix>)> = Vec::new();
     lines.extend(drill.reason.as_deref().map(|reason| (reason, None)));
     for mode in &drill.modes {

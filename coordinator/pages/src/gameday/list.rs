@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::{
     GameDay, GameDayPhase, GameDayResult, List, Metadata, Object, Scenario, ScenarioResult,
 };
@@ -84,7 +84,7 @@ pub fn gamedays(
     document(site, &head, &main)
 }
 
-fn without_scenarios() -> Markup {
+fn without_scenarios() -> Html {
     html! {
         p.act { a.btn.main href="/drills" { "Try a drill first" } }
         p.note {
@@ -94,7 +94,7 @@ fn without_scenarios() -> Markup {
     }
 }
 
-fn row(day: &Object<GameDay>, now: Now<'_>) -> Markup {
+fn row(day: &Object<GameDay>, now: Now<'_>) -> Html {
     let Object { metadata, status, .. } = day;
     html! {
         tr {
@@ -134,7 +134,7 @@ fn tests<'a>(scenarios: &'a List<Scenario>, words: &str) -> Vec<Test<'a>> {
     all
 }
 
-fn test_row((service, namespace, last): &Test<'_>, now: Now<'_>) -> Markup {
+fn test_row((service, namespace, last): &Test<'_>, now: Now<'_>) -> Html {
     let day = Metadata {
         namespace: (*namespace).to_owned(),
         name: last.game_day.clone(),

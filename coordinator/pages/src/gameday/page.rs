@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::HappeningKind::{Delivered, Down, Firing, FirstBad, Injected};
 use probity_api::{
     Fault, FaultState, GameDay, GameDayPhase, GameDayResult, Happening, HappeningKind, List,
@@ -80,7 +80,7 @@ fn has_scenario(day: &GameDay) -> bool {
 
 /// Shows the CLI command that runs the scenario again. Pages can only end faults. Starting them
 /// needs the CLI, which first shows the plan to the operator.
-fn again(day: &Object<GameDay>) -> Markup {
+fn again(day: &Object<GameDay>) -> Html {
     let (scenario, namespace) = (text(&day.status.plan.scenario), text(&day.metadata.namespace));
     html! {
         section {
@@ -114,7 +114,7 @@ pub fn gameday_report(day: &Object<GameDay>, all: &List<GameDay>, at: jiff::Time
             footer { span { "Probity, " (now.format(at, "%F %T")) ". Times are UTC." } }
         }
     };
-    let style = Markup::from_already_escaped_const(STYLE);
+    let style = Html::from_already_escaped_const(STYLE);
     skeleton(&head.title, head.tone, &html! { style { (style) } }, &page)
 }
 
@@ -153,7 +153,7 @@ fn head(day: &Object<GameDay>, now: Now<'_>) -> Head {
 
 /// Renders the main content for a game day. The game day's web page and its downloadable report
 /// both show this content.
-fn body(day: &GameDay, trend: &Markup, now: Now<'_>) -> Markup {
+fn body(day: &GameDay, trend: &Html, now: Now<'_>) -> Html {
     let hosts: BTreeSet<&str> =
         day.faults.iter().filter(|f| f.active_at.is_some()).map(|f| f.prober.as_str()).collect();
     let is_undone = |f: &Fault| f.state == FaultState::Undone && f.undo != UndoClass::Permanent;
@@ -193,7 +193,7 @@ fn body(day: &GameDay, trend: &Markup, now: Now<'_>) -> Markup {
 
 /// A table of the game days with the same faults. For each one, it shows the outage of a failover,
 /// or else the time from the fault to the notification. `name` draws the first cell.
-fn trend(day: &GameDay, all: &List<GameDay>, name: impl Fn(&Object<GameDay>) -> Markup) -> Markup {
+fn trend(day: &GameDay, all: &List<GameDay>, name: impl Fn(&Object<GameDay>) -> Html) -> Html {
     let same = words::series(day, &all.items);
     let is_failover = same.iter().any(|other| words::limits_outage(&other.status));
     let took = if is_failover { words::outage_seconds } else { seconds_to_page };
@@ -224,7 +224,7 @@ fn trend(day: &GameDay, all: &List<GameDay>, name: impl Fn(&Object<GameDay>) -> 
 
 /// All events, in the order in which they happened. This can differ from the order in which they
 /// were noticed.
-fn timeline(events: &[Happening], zero_s: f64) -> Markup {
+fn timeline(events: &[Happening], zero_s: f64) -> Html {
     let mut events: Vec<&Happening> = events.iter().collect();
     events.sort_by(|a, b| a.offset_seconds.total_cmp(&b.offset_seconds));
     html! {
@@ -251,7 +251,7 @@ fn timeline(events: &[Happening], zero_s: f64) -> Markup {
 
 /// Draws a bar that shows where the time went between a game day's fault and the notification. Each
 /// stage of this delay is one part of the bar, for example the wait for the alert to fire.
-fn went(day: &GameDay) -> Markup {
+fn went(day: &GameDay) -> Html {
     let steps = [
         (FirstBad, "until the next run"),
         (Down, "until enough probers agree"),
@@ -310,7 +310,7 @@ fn went(day: &GameDay) -> Markup {
 
 /// Renders a tip on how to get notified sooner: add an alert directly to the probe. The tip appears
 /// if, in this game day, an SLO's alert fired more than 20 s after the probe went down.
-fn how_to_page_sooner(day: &GameDay) -> Markup {
+fn how_to_page_sooner(day: &GameDay) -> Html {
     const DOWN_FOR_S: f64 = 10.0;
     let waited_s = at(day, Firing).zip(at(day, Down)).map_or(0.0, |(to, from)| to - from);
     html! {

@@ -1,7 +1,7 @@
 //! Starts a game day from the list: a button for each scenario, and the words of its plan.
 //! As in a terminal, a person reads the plan and then confirms it.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::{List, Metadata, Plan, PlannedCost, PlannedStep, Scenario};
 
 use super::words::{action, step_name};
@@ -13,7 +13,7 @@ use crate::ui::words::{duration, names, percent, text};
 /// The scenarios stand above the game days, and must not push them off the page.
 const SCENARIOS_MAX: usize = 8;
 
-pub(crate) fn scenario_forms(may: &Permissions, all: &List<Scenario>, words: &str) -> Markup {
+pub(crate) fn scenario_forms(may: &Permissions, all: &List<Scenario>, words: &str) -> Html {
     let mut own: Vec<_> = all.items.iter().map(|scenario| &scenario.metadata).collect();
     own.retain(|Metadata { namespace, name, .. }| {
         may.start_faults.contains(namespace) && contains_words(&[namespace, name], words)

@@ -1,6 +1,6 @@
 //! The tables of a game day's page: expectations, alerts, steps and runs.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::{Account, GameDay, Measured};
 use probity_proto::text::{printable, printable_lines};
 
@@ -21,7 +21,7 @@ const RUNS: &[Column<Account>] = &[
 ];
 
 /// Draws a table whose first column names a `subject`. The `wide` columns have sentences.
-fn table<T>(subject: &str, columns: &[Column<T>], rows: &[T], wide: &[&str]) -> Markup {
+fn table<T>(subject: &str, columns: &[Column<T>], rows: &[T], wide: &[&str]) -> Html {
     let [(_, name), others @ ..] = columns else { return html! {} };
     html! {
         table.t {
@@ -47,7 +47,7 @@ fn table<T>(subject: &str, columns: &[Column<T>], rows: &[T], wide: &[&str]) -> 
     }
 }
 
-pub(super) fn expected(day: &GameDay) -> Markup {
+pub(super) fn expected(day: &GameDay) -> Html {
     let limit = |m: &Measured| m.within_seconds.map_or_else(|| optional(&m.limit), duration);
     let value = |m: &Measured| optional(&m.value(duration));
     let mut failed_first: Vec<&Measured> = day.measured.iter().collect();
@@ -83,7 +83,7 @@ pub(super) fn expected(day: &GameDay) -> Markup {
     }
 }
 
-pub(super) fn commands(day: &GameDay) -> Markup {
+pub(super) fn commands(day: &GameDay) -> Html {
     let all = words::commands(day);
     html! {
         @if !all.is_empty() {
@@ -98,7 +98,7 @@ pub(super) fn commands(day: &GameDay) -> Markup {
     }
 }
 
-pub(super) fn responses(day: &GameDay) -> Markup {
+pub(super) fn responses(day: &GameDay) -> Html {
     html! {
         @if !day.responses.is_empty() {
             section {
@@ -114,7 +114,7 @@ pub(super) fn responses(day: &GameDay) -> Markup {
     }
 }
 
-pub(super) fn dependencies(day: &GameDay) -> Markup {
+pub(super) fn dependencies(day: &GameDay) -> Html {
     html! {
         section {
             h2 { "Dependencies" }
@@ -126,7 +126,7 @@ pub(super) fn dependencies(day: &GameDay) -> Markup {
     }
 }
 
-pub(super) fn pages(day: &GameDay) -> Markup {
+pub(super) fn pages(day: &GameDay) -> Html {
     let after = |s: Option<f64>| s.map(|s| format!("+{}", duration(s))).unwrap_or_default();
     html! {
         @if let Some(pages @ [_, ..]) = day.pages.as_deref() {
@@ -156,7 +156,7 @@ pub(super) fn pages(day: &GameDay) -> Markup {
     }
 }
 
-pub(super) fn steps(day: &GameDay) -> Markup {
+pub(super) fn steps(day: &GameDay) -> Html {
     let parameters = day.plan.parameters.iter().map(|(name, value)| format!("{name}={value}"));
     html! {
         section {
@@ -183,7 +183,7 @@ pub(super) fn steps(day: &GameDay) -> Markup {
     }
 }
 
-pub(super) fn runs(day: &GameDay) -> Markup {
+pub(super) fn runs(day: &GameDay) -> Html {
     html! {
         @if !day.accounts.is_empty() {
             section {

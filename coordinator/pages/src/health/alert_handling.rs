@@ -2,7 +2,7 @@
 //! same rule: the head of a page is red only while an unhandled urgent alert fires.
 
 use jiff::Timestamp;
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::{
     Acknowledged, Alert, AlertState, Delivery, Health, HealthState, Hold, Incident,
     MaintenanceProbing, Metadata, Object, Outage, Probe, RunningMaintenance,
@@ -152,7 +152,7 @@ impl<'a> Handling<'a> {
     }
 
     /// Names the first receiver that was notified. Ends with a space, unless it is empty.
-    pub(crate) fn first_delivery(&self, now: Now<'_>) -> Markup {
+    pub(crate) fn first_delivery(&self, now: Now<'_>) -> Html {
         let all = self.receivers.iter().filter_map(|d| Some((d.first_delivered_at?, &d.receiver)));
         html! {
             @if let Some((at, receiver)) = all.min() {
@@ -162,7 +162,7 @@ impl<'a> Handling<'a> {
     }
 
     /// Says which person acknowledged the alert, or else how far its notification got.
-    pub(crate) fn sentence(&self, now: Now<'_>) -> Markup {
+    pub(crate) fn sentence(&self, now: Now<'_>) -> Html {
         let held = html! {
             @if let Some(Hold { what, until: Some(until) }) = self.held_by.first() {
                 " Until " (moment(*until, now)) " it is suppressed by " (text(what)) "."
@@ -182,7 +182,7 @@ impl<'a> Handling<'a> {
 
     /// Returns one pair for each receiver. The flag is true if the receiver accepted the alert. The
     /// markup is a sentence for the viewer, such as `PagerDuty: delivered at 03:04.`
-    pub(crate) fn receivers(&self, now: Now<'_>) -> Vec<(bool, Markup)> {
+    pub(crate) fn receivers(&self, now: Now<'_>) -> Vec<(bool, Html)> {
         let describe = |delivery: &&Delivery| {
             let last = delivery.delivered_at.filter(|_| delivery.delivered);
             let rejected = self.rejected.iter().find(|other| other.receiver == delivery.receiver);
@@ -226,7 +226,7 @@ pub(crate) fn acknowledge_button(
     source: AlertSource<'_>,
     rule: &str,
     is_one_of_several: bool,
-) -> Markup {
+) -> Html {
     let alert = source.alert_name(rule);
     html! {
         @if may.publish.contains(namespace) {

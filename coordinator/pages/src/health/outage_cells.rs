@@ -2,7 +2,7 @@
 //! The probe page and the SLO page both use these cells to list failures.
 
 use jiff::Timestamp;
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::OutageState;
 
 use super::outage_words::lasted;
@@ -14,18 +14,18 @@ use crate::ui::words::{between, text};
 /// How many failures the page of a probe lists.
 const SHOWN: usize = 20;
 
-pub(crate) fn link(event: &Event) -> Markup {
+pub(crate) fn link(event: &Event) -> Html {
     let name = text(&event.name);
     html! { @if event.path.is_empty() { (name) } @else { a href=(event.path) data-row { (name) } } }
 }
 
 /// Renders the column headers for a table of incidents and game days. [`cells`] renders the
 /// matching cells.
-pub(crate) fn headers() -> Markup {
+pub(crate) fn headers() -> Html {
     html! { th { "Start" } th { "Duration" } th { "Alert" } th { "Acknowledged" } }
 }
 
-pub(crate) fn cells(event: &Event, now: Now<'_>) -> Markup {
+pub(crate) fn cells(event: &Event, now: Now<'_>) -> Html {
     let after = |at: Option<Timestamp>| {
         html! {
             @if let Some(at) = at { "after " (between(event.from, at)) }
@@ -46,7 +46,7 @@ pub(crate) fn cells(event: &Event, now: Now<'_>) -> Markup {
 }
 
 /// The incidents and game days of a probe.
-pub(crate) fn failures(around: &Surroundings, now: Now<'_>) -> Markup {
+pub(crate) fn failures(around: &Surroundings, now: Now<'_>) -> Html {
     let state = |event: &Event| match event.to {
         _ if event.kind == EventKind::GameDay => Mark::Made,
         _ if event.outage.as_ref().is_some_and(|o| o.state == OutageState::Unknown) => {

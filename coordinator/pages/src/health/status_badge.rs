@@ -1,6 +1,6 @@
 //! Draws the status of a probe as a badge, and names it in URLs. The coordinator decides it.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::{Health, HealthState};
 
 use crate::ui::times::{Now, moment};
@@ -15,7 +15,7 @@ pub(crate) fn key(state: &HealthState) -> String {
     state.as_str().replace(' ', "-")
 }
 
-pub(crate) fn badge(state: &HealthState) -> Markup {
+pub(crate) fn badge(state: &HealthState) -> Html {
     let shape = match state {
         HealthState::Down => "s down",
         HealthState::Degraded => "s soon",

@@ -1,7 +1,7 @@
 //! The section "Next step" of an incident's page. A rollback comes first, because it helps even
 //! before the cause is understood. Then come the steps that the service's owners wrote.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::Explanation;
 use probity_proto::text::printable;
 
@@ -15,7 +15,7 @@ use crate::ui::words::{between, capitalized, text};
 /// these instructions in the `steps` annotation of a probe, SLO or policy.
 const STEPS_MAX: usize = 12;
 
-pub(super) fn advice(view: &Incident) -> Markup {
+pub(super) fn advice(view: &Incident) -> Html {
     let mut events = view.around.events.iter();
     let game_day = events.find(|event| event.kind == EventKind::GameDay && event.to.is_none());
     let lines = view.steps.iter().flat_map(|steps| steps.lines()).map(without_bullet);
@@ -65,7 +65,7 @@ pub(super) fn advice(view: &Incident) -> Markup {
 
 /// Offers the rollback that the notification advises, and no other. The sender stands beside it, so
 /// that a person can decide whether to trust the command.
-fn rollback(view: &Incident, words: &Explanation) -> Markup {
+fn rollback(view: &Incident, words: &Explanation) -> Html {
     let Some(command) = &words.rollback else { return html! {} };
     let (began, deploys) = (view.began(), view.around.events.iter());
     let deploys =

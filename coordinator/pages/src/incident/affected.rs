@@ -1,6 +1,6 @@
 //! The section "Affected probes". The probes and targets of an incident can fail in different ways.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::{Episode, FactKind, OutageState};
 
 use super::view::Affected;
@@ -11,7 +11,7 @@ use crate::ui::words::text;
 /// Additional rows are folded, so that the next steps stay near the top.
 const UNFOLDED_MAX: usize = 10;
 
-pub(super) fn affected(all: &[Affected], left_out: usize) -> Markup {
+pub(super) fn affected(all: &[Affected], left_out: usize) -> Html {
     let (first, rest) = all.split_at(all.len().min(UNFOLDED_MAX));
     html! {
         // Live updates match elements by position, so the section always exists.
@@ -31,7 +31,7 @@ pub(super) fn affected(all: &[Affected], left_out: usize) -> Markup {
     }
 }
 
-fn row(one: &Affected) -> Markup {
+fn row(one: &Affected) -> Html {
     let outage = one.episode.outage.as_ref();
     let (shape, state) = match outage.map(|outage| &outage.state) {
         Some(OutageState::Failing) => (Mark::Down, "failing"),

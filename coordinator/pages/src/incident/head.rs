@@ -1,6 +1,6 @@
 //! The head of an incident's page: what is true now, since when, and who takes care.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::{AlertState, HealthState, OutageState};
 
 use super::view::Incident;
@@ -87,7 +87,7 @@ fn is_longer(whole: &probity_api::Outage, began: jiff::Timestamp) -> bool {
 }
 
 /// Says when the first alert fired, and whether an alert still fires.
-fn state(incident: &probity_api::Incident, handling: &Handling<'_>, now: Now<'_>) -> Markup {
+fn state(incident: &probity_api::Incident, handling: &Handling<'_>, now: Now<'_>) -> Html {
     let fired = moment(incident.opened_at, now);
     match incident.resolved_at {
         Some(at) => html! { "It opened at " (fired) " and was resolved at " (moment(at, now)) "." },

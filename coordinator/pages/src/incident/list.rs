@@ -1,6 +1,6 @@
 //! The list of incidents. It shows which are open, and whether a person is handling them.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::{AlertState, Incident, List, Object, OutageState};
 
 use crate::health::alert_handling::Handling;
@@ -81,7 +81,7 @@ pub fn incidents(site: &Site, incidents: &List<Incident>, words: &str) -> String
     document(site, &head, &main)
 }
 
-fn row(incident: &Object<Incident>, state: Mark, now: Now<'_>) -> Markup {
+fn row(incident: &Object<Incident>, state: Mark, now: Now<'_>) -> Html {
     let Object { metadata, status, .. } = incident;
     let began = began(status);
     let is_unknown = status.outage.as_ref().is_some_and(|o| o.state == OutageState::Unknown);

@@ -1,13 +1,13 @@
 //! The table of what the probers tried when they looked again at a failing check.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::SecondLook;
 
 use crate::ui::times::{Now, moment};
 use crate::ui::words::{duration, optional, text};
 
 /// Shows the first look, and folds the others. Each has its time, because it can be from the past.
-pub(super) fn looks(all: &[SecondLook], now: Now<'_>) -> Markup {
+pub(super) fn looks(all: &[SecondLook], now: Now<'_>) -> Html {
     html! {
         @for (place, look) in all.iter().enumerate() {
             details.look open[place == 0] {
@@ -22,7 +22,7 @@ pub(super) fn looks(all: &[SecondLook], now: Now<'_>) -> Markup {
     }
 }
 
-fn table(look: &SecondLook) -> Markup {
+fn table(look: &SecondLook) -> Html {
     html! {
         table.t {
             thead { tr { th { "Test" } th { "Result" } th { "Duration" } } }

@@ -2,7 +2,7 @@
 //! affected, the cause, and which receivers were notified. The page has to help a person who reads
 //! it on a phone at 3 am.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::why::{AlertStep, Topic, Why};
 use probity_api::{AlertState, Object};
 use probity_proto::alert_source::AlertSource;
@@ -77,7 +77,7 @@ pub fn incident(site: &Site, view: &Incident) -> String {
 /// Renders the section "Zones", which shows the locations that the incident affects. While the
 /// problem lasts, the section shows each prober's newest runs. Then it shows each zone's bad runs
 /// over time. It does not sum them, because a step of the history can include another failure.
-fn for_whom(site: &Site, view: &Incident) -> Markup {
+fn for_whom(site: &Site, view: &Incident) -> Html {
     let now = site.now();
     let title = if site.is_one_host { "Runs" } else { "Zones" };
     let created = view.probe.as_ref().and_then(|probe| probe.metadata.created_at);
@@ -112,7 +112,7 @@ fn for_whom(site: &Site, view: &Incident) -> Markup {
 }
 
 /// Shows the newest bad run of a journey. After the outage, it shows the run of the alert.
-fn recording(site: &Site, view: &Incident) -> Markup {
+fn recording(site: &Site, view: &Incident) -> Html {
     let Some(probe) = &view.probe else { return html! {} };
     let newest = view.present().and_then(|probe| newest_bad(view.checks(probe)));
     let newest = newest.map(|(_, run)| run).filter(|run| run.at >= view.began());
@@ -121,7 +121,7 @@ fn recording(site: &Site, view: &Incident) -> Markup {
 }
 
 /// The size of the incident. The headline has its length.
-fn figures(view: &Incident, now: Now<'_>) -> Markup {
+fn figures(view: &Incident, now: Now<'_>) -> Html {
     let opened = view.whole.status.opened_at;
     html! {
         dl.figures.o2 {
@@ -141,7 +141,7 @@ fn figures(view: &Incident, now: Now<'_>) -> Markup {
 }
 
 /// The share of the error budget that the incident has spent.
-fn cost(view: &Incident, now: Now<'_>) -> Option<Markup> {
+fn cost(view: &Incident, now: Now<'_>) -> Option<Html> {
     let (slo, spending) = view.slo.as_ref()?;
     let mut costs = spending.costs(&view.around, now.at).into_iter();
     let own = costs.find(|(event, _)| event.incidents.contains(&view.number()));
@@ -157,7 +157,7 @@ fn cost(view: &Incident, now: Now<'_>) -> Option<Markup> {
 }
 
 /// Lists the alerts of an incident.
-fn alerts(incident: &probity_api::Incident) -> Markup {
+fn alerts(incident: &probity_api::Incident) -> Html {
     const SHOWN: usize = 10;
     let shown = &incident.alerts[..incident.alerts.len().min(SHOWN)];
     html! {
@@ -175,7 +175,7 @@ fn alerts(incident: &probity_api::Incident) -> Markup {
     }
 }
 
-fn buttons(site: &Site, view: &Incident) -> Markup {
+fn buttons(site: &Site, view: &Incident) -> Html {
     let incident = &view.whole.status;
     // The viewer may have a role in only one of the incident's namespaces.
     let unhandled = incident.alerts.iter().find(|Object { metadata, status, .. }| {
@@ -218,7 +218,7 @@ fn explain(view: &Incident) -> Why {
     why
 }
 
-fn cause(site: &Site, view: &Incident, why: &Why, steps: &Steps) -> Markup {
+fn cause(site: &Site, view: &Incident, why: &Why, steps: &Steps) -> Html {
     let now = site.now();
     let (began, fine) = (view.began(), &view.around.fine_neighbours);
     let bad =
@@ -253,7 +253,7 @@ fn cause(site: &Site, view: &Incident, why: &Why, steps: &Steps) -> Markup {
     }
 }
 
-fn who_knows(handling: &Handling<'_>, form: &Markup, now: Now<'_>) -> Markup {
+fn who_knows(handling: &Handling<'_>, form: &Html, now: Now<'_>) -> Html {
     html! {
         section.o4 {
             h2 { "Notifications" }

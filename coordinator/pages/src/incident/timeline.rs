@@ -1,7 +1,7 @@
 //! The section "Timeline" of an incident's page: what happened to all its alerts, the notes, and
 //! the changes that were announced around it.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::{IncidentEvent, IncidentEventKind};
 
 use super::view::Incident;
@@ -22,7 +22,7 @@ fn sentence(event: &IncidentEvent) -> String {
 }
 
 /// Draws the timeline, newest entry first. The pages of one host leave out the fleet.
-pub(super) fn timeline(site: &Site, view: &Incident, form: &Markup) -> Markup {
+pub(super) fn timeline(site: &Site, view: &Incident, form: &Html) -> Html {
     let now = site.now();
     let incident = &view.whole.status;
     let entries = incident.timeline.iter().rev();

@@ -1,7 +1,7 @@
 //! The section of the overview that shows which probes can page, and whether a game day has tested
 //! their alerts. Routes are evaluated only for the probes in the table.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::GameDayPhase;
 
 use super::probe_table::ProbeRow;
@@ -14,7 +14,7 @@ use crate::ui::words::{count, optional, text};
 /// Additional probes that cannot page are only counted.
 const NAMES_MAX: usize = 5;
 
-pub(crate) fn coverage(site: &Site, view: &Overview) -> Markup {
+pub(crate) fn coverage(site: &Site, view: &Overview) -> Html {
     let rows = &view.table.rows;
     let gaps = Vec::from_iter(rows.iter().filter(|probe| !probe.can_page));
     let latest = view.game_days.items.iter().find(|day| day.status.phase == GameDayPhase::Ended);
@@ -46,7 +46,7 @@ pub(crate) fn coverage(site: &Site, view: &Overview) -> Markup {
     }
 }
 
-fn links(probes: &[&ProbeRow]) -> Markup {
+fn links(probes: &[&ProbeRow]) -> Html {
     html! {
         @for (index, probe) in probes.iter().take(NAMES_MAX).enumerate() {
             @if index > 0 { ", " }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::ui::search::{Grouping, Search};
 use crate::ui::shell::Site;
@@ -26,7 +26,7 @@ pub struct Group {
     pub doubtful: usize,
 }
 
-pub(crate) fn groups(site: &Site, all: &BTreeMap<String, Group>, search: &Search) -> Markup {
+pub(crate) fn groups(site: &Site, all: &BTreeMap<String, Group>, search: &Search) -> Html {
     let groupings =
         Grouping::ALL.into_iter().filter(|by| *by != Grouping::Zone || !site.is_one_host);
     let mut sorted: Vec<_> = all.iter().collect();
@@ -47,7 +47,7 @@ pub(crate) fn groups(site: &Site, all: &BTreeMap<String, Group>, search: &Search
     }
 }
 
-fn entry(name: &str, group: &Group, search: &Search) -> Markup {
+fn entry(name: &str, group: &Group, search: &Search) -> Html {
     let total = count((group.count + group.down + group.doubtful) as u64, "probe");
     html! {
         li {

@@ -1,6 +1,6 @@
 //! The open incidents on the overview, with one line for each. Urgent ones come first.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::{Incident, Object};
 
 use super::triage::{Condition, Findings, Firing};
@@ -19,7 +19,7 @@ const ROWS_MAX: usize = 12;
 const RECEIVERS_MAX: usize = 2;
 
 /// The buttons of an incident: acknowledge it, and open its page.
-pub(crate) fn actions(may: &Permissions, firing: &Firing<'_>, is_one_of_several: bool) -> Markup {
+pub(crate) fn actions(may: &Permissions, firing: &Firing<'_>, is_one_of_several: bool) -> Html {
     let Object { metadata, status, .. } = firing.alert;
     let (source, rule) = source(metadata);
     html! {
@@ -34,7 +34,7 @@ pub(crate) fn actions(may: &Permissions, firing: &Firing<'_>, is_one_of_several:
     }
 }
 
-pub(crate) fn open_incidents(now: Now<'_>, found: &Findings<'_>) -> Markup {
+pub(crate) fn open_incidents(now: Now<'_>, found: &Findings<'_>) -> Html {
     let all = Vec::from_iter(found.urgent.iter().chain(&found.tickets));
     html! {
         @if !all.is_empty() || !found.closing.is_empty() {
@@ -43,7 +43,7 @@ pub(crate) fn open_incidents(now: Now<'_>, found: &Findings<'_>) -> Markup {
     }
 }
 
-fn name(firing: &Firing<'_>) -> Markup {
+fn name(firing: &Firing<'_>) -> Html {
     let Object { metadata, status, .. } = firing.alert;
     let state = match firing.condition() {
         Condition::Failing | Condition::Other if firing.is_urgent() => Mark::Down,
@@ -67,7 +67,7 @@ pub(crate) fn problem(now: Now<'_>, firing: &Firing<'_>) -> String {
 }
 
 /// The row of an incident whose alerts have resolved or cool down.
-fn closing_row(now: Now<'_>, Object { metadata, status, .. }: &Object<Incident>) -> Markup {
+fn closing_row(now: Now<'_>, Object { metadata, status, .. }: &Object<Incident>) -> Html {
     let lasted = age(status.outage.as_ref(), Some(began(status)), now);
     html! {
         tr {
@@ -95,7 +95,7 @@ fn closing_row(now: Now<'_>, Object { metadata, status, .. }: &Object<Incident>)
     }
 }
 
-fn table(now: Now<'_>, incidents: &[&Firing<'_>], closing: &[&Object<Incident>]) -> Markup {
+fn table(now: Now<'_>, incidents: &[&Firing<'_>], closing: &[&Object<Incident>]) -> Html {
     let count = incidents.len() + closing.len();
     html! {
         table.t.many {

@@ -1,6 +1,6 @@
 //! The overview, which is the first page. It has a banner, and the table of all probes.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::{AlertState, HealthReason, HealthState, Metadata, Object, Probe, Problem};
 
 use super::coverage::coverage;
@@ -52,7 +52,7 @@ fn is_new(view: &Overview) -> bool {
     view.total == 0 && view.search.words.is_empty() && view.slos.items.is_empty()
 }
 
-fn first_steps(site: &Site) -> Markup {
+fn first_steps(site: &Site) -> Html {
     html! {
         section #first-steps .first {
             p { "A probe checks a website, an API or a server, and alerts you when it fails." }
@@ -160,7 +160,7 @@ fn more_failing(count: usize) -> String {
 }
 
 /// Says who takes care of the incidents in the headline.
-fn handling(now: Now<'_>, named: &[&Firing<'_>]) -> Markup {
+fn handling(now: Now<'_>, named: &[&Firing<'_>]) -> Html {
     let taken = named.iter().filter(|firing| firing.alert.status.acknowledged.is_some()).count();
     html! {
         @match named {
@@ -185,7 +185,7 @@ fn handling(now: Now<'_>, named: &[&Firing<'_>]) -> Markup {
 }
 
 /// Names the urgent incidents that are not in the headline. Blindness has a sentence of its own.
-fn besides(rest: &[&Firing<'_>]) -> Markup {
+fn besides(rest: &[&Firing<'_>]) -> Html {
     let (recovered, open): (Vec<&Firing<'_>>, Vec<_>) = rest
         .iter()
         .filter(|firing| !firing.is_blindness())
@@ -306,7 +306,7 @@ fn all_up(view: &Overview, words: &str) -> String {
 }
 
 /// The last sentences below the headline: what else is wrong, and how much is fine.
-fn more(site: &Site, view: &Overview, found: &Findings<'_>) -> Markup {
+fn more(site: &Site, view: &Overview, found: &Findings<'_>) -> Html {
     let (now, healthy) = (site.now(), view.table.count(&HealthState::Up));
     let others = found.probes.len() + found.probes_more + found.other_tickets().count();
     let paused = shown_names(&view.with_state(&HealthState::Paused));

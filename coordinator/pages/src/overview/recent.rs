@@ -1,7 +1,7 @@
 //! The list of recent changes on the overview.
 
 use jiff::Timestamp;
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::Annotation;
 
 use super::triage::Overview;
@@ -12,9 +12,9 @@ use crate::ui::words::{optional, text};
 
 /// Renders the section "Recent changes" of the overview page, newest entry first. The section lists
 /// maintenances, game days, edits of probes, and the announcements of `probity annotate`.
-pub(crate) fn what_changed(now: Now<'_>, view: &Overview) -> Markup {
+pub(crate) fn what_changed(now: Now<'_>, view: &Overview) -> Html {
     const SHOWN: usize = 8;
-    let mut all: Vec<(Timestamp, Markup)> = Vec::new();
+    let mut all: Vec<(Timestamp, Html)> = Vec::new();
     for change in &view.changes.items {
         let Annotation { at, text: what, actor, author, .. } = &change.status;
         let by = if author.is_none() { actor } else { author };

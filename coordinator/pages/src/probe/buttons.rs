@@ -1,6 +1,6 @@
 //! The buttons on the page of a probe.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::{MaintenanceProbing, Metadata, Object, Probe};
 
 use super::editor::{ProbeSource, delete_form};
@@ -14,7 +14,7 @@ pub(super) fn buttons(
     probe: &Object<Probe>,
     source: ProbeSource,
     version: i64,
-) -> Markup {
+) -> Html {
     let Metadata { namespace, name, .. } = &probe.metadata;
     html! {
         @if may.publish.contains(namespace) && !is_job(&probe.status) {
@@ -51,7 +51,7 @@ pub(super) fn buttons(
 }
 
 /// The dialog that the button "Pause" opens.
-pub(super) fn pause_dialog(may: &Permissions, probe: &Metadata) -> Markup {
+pub(super) fn pause_dialog(may: &Permissions, probe: &Metadata) -> Html {
     html! {
         @if may.edit.contains(&probe.namespace) {
             div #pause popover {

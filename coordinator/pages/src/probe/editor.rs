@@ -4,7 +4,7 @@
 //! the same document as in a file, so each option works here, and a probe can move into a file.
 //! A short form above the document shows and changes its usual settings.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::{Metadata, ProbeSettings};
 
 use crate::ui::fields::{Choices, missing_right, namespace_field, result_area};
@@ -116,7 +116,7 @@ pub fn edit_probe(site: &Site, editor: &ProbeEditor) -> String {
     document(site, &head, &main)
 }
 
-pub(crate) fn delete_form(probe: &Metadata, version: i64) -> Markup {
+pub(crate) fn delete_form(probe: &Metadata, version: i64) -> Html {
     html! {
         form #delete data-post="/api/v1/probe-deletions" data-result="result" method="post"
             data-ask={ "Delete " (probe.name) "? Its failures will no longer alert." } {
@@ -126,7 +126,7 @@ pub(crate) fn delete_form(probe: &Metadata, version: i64) -> Markup {
     }
 }
 
-fn identity(probe: &Metadata, version: i64) -> Markup {
+fn identity(probe: &Metadata, version: i64) -> Html {
     html! {
         input type="hidden" name="namespace" value=(probe.namespace);
         input type="hidden" name="name" value=(probe.name);
@@ -134,7 +134,7 @@ fn identity(probe: &Metadata, version: i64) -> Markup {
     }
 }
 
-fn editor_form(editor: &ProbeEditor) -> Markup {
+fn editor_form(editor: &ProbeEditor) -> Html {
     html! {
         form #editor .fields data-post="/api/v1/probe-edits" data-result="tried" method="post" {
             (identity(&editor.metadata, editor.version))
@@ -160,7 +160,7 @@ fn editor_form(editor: &ProbeEditor) -> Markup {
 
 /// The fields for a protected target. The script sends them beside the YAML, and no page gets their
 /// values back. Each is shown together with the setting that `data-with` names.
-fn access(settings: &ProbeSettings) -> Markup {
+fn access(settings: &ProbeSettings) -> Html {
     let lacks_requests = settings.headers.is_none();
     let lacks_tls = settings.any_certificate.is_none();
     html! {
@@ -200,7 +200,7 @@ fn access(settings: &ProbeSettings) -> Markup {
 }
 
 /// These fields have no `name`, so they are not saved: the script has them written into the YAML.
-fn settings(editor: &ProbeEditor) -> Markup {
+fn settings(editor: &ProbeEditor) -> Html {
     let ProbeSettings {
         name,
         display_name,

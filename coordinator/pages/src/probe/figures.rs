@@ -2,7 +2,7 @@
 //! its certificate. A job has its last and its next report in place of the last two.
 
 use jiff::Timestamp;
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::{History, Outcome, Probe};
 
 use super::past::RANGES;
@@ -19,7 +19,7 @@ const HOUR_S: f64 = 3_600.0;
 
 /// `hours` covers 90 days in steps of an hour. A probe that is older than a day also gets the
 /// uptime of the other long ranges.
-pub(super) fn uptime(hours: &History, began: Timestamp, now: Now<'_>) -> Markup {
+pub(super) fn uptime(hours: &History, began: Timestamp, now: Now<'_>) -> Html {
     let share = |steps: usize| hours.total.uptime(steps).map_or("–".to_owned(), percent);
     let month = (0..hours.total.watched_seconds.len()).rev().take(MONTH_HOURS);
     let down = month.filter_map(|hour| Downtime::of_step(hours, hour)).reduce(Downtime::plus);
@@ -45,7 +45,7 @@ pub(super) fn uptime(hours: &History, began: Timestamp, now: Now<'_>) -> Markup 
 }
 
 /// The median of the latest run of each prober, as far as that was good.
-pub(super) fn latency(probe: &Probe) -> Markup {
+pub(super) fn latency(probe: &Probe) -> Html {
     let voters = probe.checks().iter().flat_map(|check| &check.probers);
     let good = voters.filter(|voter| voter.last_reason == Some(Outcome::GOOD));
     let mut all = Vec::from_iter(good.filter_map(|voter| voter.last_duration_seconds));
@@ -60,7 +60,7 @@ pub(super) fn latency(probe: &Probe) -> Markup {
 }
 
 /// The time that the certificate with the earliest end has left.
-pub(super) fn certificate(probe: &Probe, now: Now<'_>) -> Markup {
+pub(super) fn certificate(probe: &Probe, now: Now<'_>) -> Html {
     let Some(end) = probe.checks().iter().filter_map(certificate_end).min() else {
         return figure("Certificate", &html! { "–" }, &html! { "none seen" });
     };
@@ -77,7 +77,7 @@ pub(super) fn certificate(probe: &Probe, now: Now<'_>) -> Markup {
 }
 
 /// The last report of a job, and when the next one is due.
-pub(super) fn reports(probe: &Probe, now: Now<'_>) -> [Markup; 2] {
+pub(super) fn reports(probe: &Probe, now: Now<'_>) -> [Html; 2] {
     let push = probe.push.clone().unwrap_or_default();
     let time = |at: Option<Timestamp>| {
         html! { @if let Some(at) = at { (moment(at, now)) } @else { "–" } }

@@ -1,7 +1,7 @@
 //! The parts of a probe's page that only a push check has. A job reports to it, so it has a
 //! schedule and deadlines instead of probers.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::Probe;
 
 use crate::ui::marks::ticks;
@@ -19,7 +19,7 @@ fn progress(probe: &Probe, now: Now<'_>) -> Option<String> {
 }
 
 /// The sentences below the headline: the schedule, and what keeps Probity from watching the job.
-pub(super) fn schedule(probe: &Probe, now: Now<'_>) -> Markup {
+pub(super) fn schedule(probe: &Probe, now: Now<'_>) -> Html {
     html! {
         @if let Some(problem) = probe.push.as_ref().and_then(|push| push.problem.as_deref()) {
             "Probity cannot watch the job: " (text(problem)) ". "
@@ -30,7 +30,7 @@ pub(super) fn schedule(probe: &Probe, now: Now<'_>) -> Markup {
 }
 
 /// The newest reports, and when the next one is due.
-pub(crate) fn reports(probe: &Probe, now: Now<'_>) -> Markup {
+pub(crate) fn reports(probe: &Probe, now: Now<'_>) -> Html {
     let push = probe.push.clone().unwrap_or_default();
     let times = [
         ("Latest", push.last_report_at),

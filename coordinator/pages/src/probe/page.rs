@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::why::{AlertStep, Topic, Why};
 use probity_api::{
     Alert, Check, Episode, FactKind, Health, HealthState, History, List, Object, Outcome, Probe,
@@ -178,7 +178,7 @@ pub fn probe(site: &Site, view: &ProbePage) -> String {
     document(site, &head(site, view), &main)
 }
 
-fn figures(view: &ProbePage, now: Now<'_>) -> Markup {
+fn figures(view: &ProbePage, now: Now<'_>) -> Html {
     let probe = &view.probe.status;
     let began = start_of_data(&view.hours, view.probe.metadata.created_at);
     let others = match is_job(probe) {
@@ -194,7 +194,7 @@ fn figures(view: &ProbePage, now: Now<'_>) -> Markup {
 }
 
 /// The folds at the end of the page.
-fn details(site: &Site, view: &ProbePage) -> Markup {
+fn details(site: &Site, view: &ProbePage) -> Html {
     let (probe, now) = (&view.probe.status, site.now());
     html! {
         div { (newest_bad_runs(&probe.kind, probe.checks(), &view.around.trace_url, site)) }
@@ -213,11 +213,11 @@ fn details(site: &Site, view: &ProbePage) -> Markup {
 /// Renders a `<div>` for content that is based on the probe's past runs. Normally `draw` fills the
 /// `<div>`. If `view.keeps_history` is true, the `<div>` stays empty, and an attribute tells the
 /// browser to keep the old content.
-fn of_history(view: &ProbePage, id: &str, draw: impl FnOnce() -> Markup) -> Markup {
+fn of_history(view: &ProbePage, id: &str, draw: impl FnOnce() -> Html) -> Html {
     html! { div id=(id) data-keep[view.keeps_history] { @if !view.keeps_history { (draw()) } } }
 }
 
-fn chart(site: &Site, view: &ProbePage) -> Markup {
+fn chart(site: &Site, view: &ProbePage) -> Html {
     let now = site.now();
     let chosen = RANGES.into_iter().find(|(word, ..)| *word == view.range);
     let (.., minutes) = chosen.unwrap_or(RANGES[0]);
@@ -322,7 +322,7 @@ fn head(site: &Site, view: &ProbePage) -> Head {
 }
 
 /// What a probe asks, how often, and when next.
-fn schedule(site: &Site, view: &ProbePage) -> Markup {
+fn schedule(site: &Site, view: &ProbePage) -> Html {
     let probe = &view.probe.status;
     let now = site.now();
     let voters = probe.checks().iter().flat_map(|check| &check.probers);
@@ -337,7 +337,7 @@ fn schedule(site: &Site, view: &ProbePage) -> Markup {
 }
 
 /// A table of the probers, each with its newest runs.
-fn probers(checks: &[Check], now: Now<'_>) -> Markup {
+fn probers(checks: &[Check], now: Now<'_>) -> Html {
     const SHOWN: usize = 12;
     let voters = || checks.iter().flat_map(|check| &check.probers);
     html! {
@@ -366,7 +366,7 @@ fn probers(checks: &[Check], now: Now<'_>) -> Markup {
     }
 }
 
-fn budgets(view: &ProbePage, now: Now<'_>) -> Markup {
+fn budgets(view: &ProbePage, now: Now<'_>) -> Html {
     html! {
         ul.ev {
             @for slo in view.slos() {

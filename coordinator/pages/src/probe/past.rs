@@ -1,6 +1,6 @@
 //! The ranges of a probe's chart, and the note about gaps in its history.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::History;
 
 use crate::ui::words::count;
@@ -18,7 +18,7 @@ pub const RANGES: [(&str, &str, i64); 8] = [
 ];
 
 /// Shows a note if targets or files are missing from a history.
-pub(super) fn gaps(history: &History) -> Markup {
+pub(super) fn gaps(history: &History) -> Html {
     html! {
         @if history.targets_left_out > 0 {
             p.note {

@@ -3,7 +3,7 @@
 //! The recording is on a prober, and only operators may see it. So other pages have only a link,
 //! which `recording.js` replaces with the content of the recording's own page.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::{Object, Probe};
 use probity_proto::text::printable_lines;
 use probity_proto::v1::{Recording, RecordingRequest};
@@ -19,7 +19,7 @@ fn path(namespace: &str, probe: &str, run: &str) -> String {
 }
 
 /// The place for the recording of the bad run with the trace id `run`, if the probe is a journey.
-pub(crate) fn section(site: &Site, probe: &Object<Probe>, run: Option<&str>) -> Markup {
+pub(crate) fn section(site: &Site, probe: &Object<Probe>, run: Option<&str>) -> Html {
     let Object { metadata, status, .. } = probe;
     if status.kind != "browser" {
         return html! {};
@@ -80,7 +80,7 @@ pub fn recording(
     skeleton(TITLE, Tone::Fine, &html! { link rel="stylesheet" href=(style); }, &body)
 }
 
-fn steps(recording: &Recording) -> Markup {
+fn steps(recording: &Recording) -> Html {
     html! {
         ul.ev {
             @for step in &recording.steps {
@@ -93,7 +93,7 @@ fn steps(recording: &Recording) -> Markup {
     }
 }
 
-fn list(title: &str, lines: &[String]) -> Markup {
+fn list(title: &str, lines: &[String]) -> Html {
     html! {
         @if !lines.is_empty() {
             h3 { (title) }

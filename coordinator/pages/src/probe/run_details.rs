@@ -1,7 +1,7 @@
 //! Draws the details of bad runs. The drawings show where a run failed (for example in DNS or TLS),
 //! and how the run spent its time.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::{Check, Outcome, Run, Voter};
 use probity_proto::reason::Class;
 use probity_proto::run_steps::RunStep;
@@ -71,7 +71,7 @@ fn passed<'a>(run: &'a Run, failed: &'a str) -> impl Iterator<Item = (&'static s
 
 /// Renders a one-line summary of a bad run: the steps that succeeded, and then the step that
 /// failed. For example: `DNS`, `TCP`, `HTTP 502`.
-pub(crate) fn reach(kind: &str, run: &Run) -> Markup {
+pub(crate) fn reach(kind: &str, run: &Run) -> Html {
     let (failed, what) = failure(kind, run);
     html! {
         ol.reach aria-label="Request phases" {
@@ -83,7 +83,7 @@ pub(crate) fn reach(kind: &str, run: &Run) -> Markup {
 
 /// Draws the steps of a run up to the failed one, each with its duration. The drawing is as wide as
 /// the page.
-pub(crate) fn ladder(kind: &str, run: &Run) -> Markup {
+pub(crate) fn ladder(kind: &str, run: &Run) -> Html {
     let (failed, what) = failure(kind, run);
     html! {
         ol.ladder aria-label="Request phases" {
@@ -116,12 +116,7 @@ fn bad_runs(checks: &[Check]) -> Vec<(&Voter, &Run)> {
 
 /// Draws the newest bad runs with their details. Each run is a bar that is split into phases, and
 /// all bars share one scale.
-pub(crate) fn newest_bad_runs(
-    kind: &str,
-    checks: &[Check],
-    trace_url: &str,
-    site: &Site,
-) -> Markup {
+pub(crate) fn newest_bad_runs(kind: &str, checks: &[Check], trace_url: &str, site: &Site) -> Html {
     const SHOWN: usize = 8;
     let now = site.now();
     let mut bad = bad_runs(checks);
@@ -160,7 +155,7 @@ pub(crate) fn newest_bad_runs(
 /// Draws a bad run as a horizontal bar, with one part for each phase, such as connecting. An X at
 /// the end marks the moment of failure. `longest` sets the scale: it is the duration of the longest
 /// run shown, in seconds.
-fn bar(run: &Run, longest: f64) -> Markup {
+fn bar(run: &Run, longest: f64) -> Html {
     // The rest of the width is for the cross.
     let x = |seconds: f64| format!("{:.2}%", seconds / longest * 92.0);
     html! {
@@ -182,7 +177,7 @@ fn phase_class(name: &str) -> String {
     format!("ph{}", known.unwrap_or(3))
 }
 
-pub(crate) fn trace_link(id: &str, trace_url: &str) -> Markup {
+pub(crate) fn trace_link(id: &str, trace_url: &str) -> Html {
     // The trace id comes from a prober and could be any text, so only hex digits go into a link.
     if trace_url.is_empty() || !id.bytes().all(|b| b.is_ascii_hexdigit()) {
         return html! { code { (text(id)) } };
@@ -190,7 +185,7 @@ pub(crate) fn trace_link(id: &str, trace_url: &str) -> Markup {
     html! { a href=(trace_url.replace("{traceId}", id)) { (id) } }
 }
 
-fn details(run: &Run, trace_url: &str, now: Now<'_>) -> Markup {
+fn details(run: &Run, trace_url: &str, now: Now<'_>) -> Html {
     html! {
         div.detail {
             ul.legend {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::{Check, HealthReason, HealthState, Probe};
 
 use super::run_details::{newest_bad, reach};
@@ -42,18 +42,14 @@ pub(super) fn certificate_end(check: &Check) -> Option<Timestamp> {
     seen.min()
 }
 
-fn certificate(check: &Check, now: Now<'_>) -> Option<Markup> {
+fn certificate(check: &Check, now: Now<'_>) -> Option<Html> {
     let end = certificate_end(check)?;
     let date = now.format(end, "%-d\u{a0}%b\u{a0}%Y");
     Some(html! { @if end > now.at { "valid until " (date) } @else { b { "expired on " (date) } } })
 }
 
 /// Draws the table. If `uptimes` is empty, the browser keeps those that it shows.
-pub(super) fn table(
-    probe: &Probe,
-    uptimes: &BTreeMap<String, TargetUptime>,
-    now: Now<'_>,
-) -> Markup {
+pub(super) fn table(probe: &Probe, uptimes: &BTreeMap<String, TargetUptime>, now: Now<'_>) -> Html {
     html! {
         section {
             h2 { "Targets" small { (thousands(probe.check_count as u64)) } }
@@ -72,7 +68,7 @@ pub(super) fn table(
     }
 }
 
-fn row(kind: &str, check: &Check, uptime: Option<&TargetUptime>, now: Now<'_>) -> Markup {
+fn row(kind: &str, check: &Check, uptime: Option<&TargetUptime>, now: Now<'_>) -> Html {
     let TargetUptime { day, month } = uptime.copied().unwrap_or_default();
     html! {
         tr {

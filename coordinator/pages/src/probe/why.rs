@@ -1,7 +1,7 @@
 //! The sections "Latest failure" and "Alert evaluation" of a probe or an incident. Their rows come
 //! from [`probity_api::why`], so they say the same as `probity describe`.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::why::{Row, Strip, Topic, Why};
 use probity_api::{FactKind, RunOutcome};
 use probity_proto::text::printable;
@@ -47,7 +47,7 @@ impl Steps {
         steps
     }
 
-    pub(crate) fn latest_failure(&self, site: &Site, why: &Why, trace_url: &str) -> Markup {
+    pub(crate) fn latest_failure(&self, site: &Site, why: &Why, trace_url: &str) -> Html {
         html! {
             // Without a check, the details are those that the alert has stored.
             h2 {
@@ -59,7 +59,7 @@ impl Steps {
     }
 
     /// The same without a heading.
-    pub(crate) fn failure_details(&self, site: &Site, why: &Why, trace_url: &str) -> Markup {
+    pub(crate) fn failure_details(&self, site: &Site, why: &Why, trace_url: &str) -> Html {
         let now = site.now();
         let run = why.check.as_ref().and_then(|check| check.failure.as_ref());
         html! {
@@ -79,7 +79,7 @@ impl Steps {
     }
 
     /// Shows the most relevant alert, and folds the others.
-    pub(crate) fn alert_evaluation(&self) -> Markup {
+    pub(crate) fn alert_evaluation(&self) -> Html {
         let rows = &self.evaluation;
         let second = (0..rows.len()).filter(|index| rows[*index].0 == Topic::Alert).nth(1);
         let (first, others) = rows.split_at(second.unwrap_or(rows.len()));
@@ -92,7 +92,7 @@ impl Steps {
     }
 }
 
-fn entries(rows: &[(Topic, String)]) -> Markup {
+fn entries(rows: &[(Topic, String)]) -> Html {
     html! {
         @for (topic, lines) in rows {
             div {

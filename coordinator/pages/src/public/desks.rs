@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::editor::form;
 use super::model::News;
@@ -65,7 +65,7 @@ pub fn news_desks(site: &Site, desks: &[NewsDesk]) -> String {
     document(site, &head, &main)
 }
 
-fn subject_and_end(desk: &NewsDesk) -> Markup {
+fn subject_and_end(desk: &NewsDesk) -> Html {
     let mut seen = BTreeSet::new();
     html! {
         label {

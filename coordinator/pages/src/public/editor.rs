@@ -2,7 +2,7 @@
 //!
 //! It does not update itself, because an update could move a field while the person writes.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::model::News;
 use crate::ui::shell::{Head, Section, Site, Tone, document};
@@ -64,7 +64,7 @@ pub fn news_editor(site: &Site, editor: &NewsEditor) -> String {
 }
 
 /// The form of one news item. `more` has further fields.
-pub(super) fn form(namespace: &str, incident: u64, news: &News, more: &Markup) -> Markup {
+pub(super) fn form(namespace: &str, incident: u64, news: &News, more: &Html) -> Html {
     html! {
         form.fields data-post="/api/v1/news" method="post" {
             input type="hidden" name="namespace" value=(namespace);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::Metadata;
 
 use crate::ui::fields::{missing_right, required_field, result_area};
@@ -77,7 +77,7 @@ pub fn status_page_form(
     document(site, &head, &main)
 }
 
-fn identity(form: &StatusPageForm) -> Markup {
+fn identity(form: &StatusPageForm) -> Html {
     html! {
         input type="hidden" name="namespace" value=(form.metadata.namespace);
         input type="number" hidden name="version" value=(form.version);
@@ -85,7 +85,7 @@ fn identity(form: &StatusPageForm) -> Markup {
     }
 }
 
-fn fields(form: &StatusPageForm) -> Markup {
+fn fields(form: &StatusPageForm) -> Html {
     let help = match form.is_awaited {
         true => "With this name, the page is public as soon as you save it.",
         false => "Such as public. Only the page that the server's settings name is public.",
@@ -122,7 +122,7 @@ fn fields(form: &StatusPageForm) -> Markup {
     }
 }
 
-fn delete_form(form: &StatusPageForm) -> Markup {
+fn delete_form(form: &StatusPageForm) -> Html {
     html! {
         form #delete data-post="/api/v1/statuspage-deletions" data-result="result" method="post"
             data-ask={ "Delete " (form.metadata.name) "? Users can no longer read it." } {

@@ -1,12 +1,12 @@
 //! Shows the text of a news item with its lines and links. There is no markup: a link is a web
 //! address that is written out, so readers always see where it leads.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_proto::text::is_active;
 
 use crate::ui::words::text;
 
-pub(super) fn with_links(written: &str) -> Markup {
+pub(super) fn with_links(written: &str) -> Html {
     let mut parts = Vec::new();
     for (number, mut rest) in written.trim().lines().enumerate() {
         parts.push(html! { @if number > 0 { br; } });

@@ -2,7 +2,7 @@
 //! script, and uses the time zone of the configuration.
 
 use jiff::Timestamp;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::incidents::{Incident, incidents};
 use super::model::{Day, News, PublicStatus, Service, ServiceState};
@@ -76,7 +76,7 @@ pub fn unknown_public_address(style: &str) -> String {
 }
 
 /// The part of the page below its headline.
-pub(super) fn content(status: &PublicStatus, now: Now<'_>) -> Markup {
+pub(super) fn content(status: &PublicStatus, now: Now<'_>) -> Html {
     let current: Vec<_> = status.news.iter().filter(|news| news.is_current).collect();
     html! {
         @if !current.is_empty() {
@@ -127,7 +127,7 @@ fn headline(status: &PublicStatus, news: &News) -> String {
 }
 
 /// The services below their headings. A section stands where its first service is listed.
-fn sections(services: &[Service]) -> Markup {
+fn sections(services: &[Service]) -> Html {
     let mut seen = std::collections::BTreeSet::new();
     let headings = services.iter().map(|one| &one.section).filter(|name| seen.insert(*name));
     html! {
@@ -142,12 +142,12 @@ fn sections(services: &[Service]) -> Markup {
     }
 }
 
-fn entry(headline: &str, more: &str) -> Markup {
+fn entry(headline: &str, more: &str) -> Html {
     html! { div { b { (text(headline)) } " " (with_links(more)) } }
 }
 
 /// The text of a past update may be in the present tense, so it is shown as a quotation.
-fn past_entry(news: &News, now: Now<'_>) -> Markup {
+fn past_entry(news: &News, now: Now<'_>) -> Html {
     html! {
         div {
             @if news.until.is_none() { "Resolved. " }
@@ -162,7 +162,7 @@ fn downtime(day: &Day) -> Option<Downtime> {
     Some(Downtime { seconds, is_estimate: day.is_estimate, ..Downtime::default() })
 }
 
-fn service(service: &Service) -> Markup {
+fn service(service: &Service) -> Html {
     let regions = match service.regions.as_slice() {
         [] => "Down in some regions".to_owned(),
         named => format!("Down in {}", names(named.iter().map(String::as_str))),
@@ -202,7 +202,7 @@ fn service(service: &Service) -> Markup {
 /// Draws one bar for each day. If the service had downtime on a day, the lower part of that day's
 /// bar is red. More downtime makes the red part taller. With an hour of downtime or more, the whole
 /// bar is red.
-fn days(days: &[Day], label: &str) -> Markup {
+fn days(days: &[Day], label: &str) -> Html {
     let bars = |height: fn(Option<u64>) -> u64| -> String {
         let heights = days.iter().map(|day| height(day.down_seconds)).enumerate();
         let drawn = heights.filter(|(_, height)| *height > 0);
@@ -222,7 +222,7 @@ fn days(days: &[Day], label: &str) -> Markup {
     }
 }
 
-fn planned(status: &PublicStatus, now: Now<'_>) -> Markup {
+fn planned(status: &PublicStatus, now: Now<'_>) -> Html {
     html! {
         @if !status.planned.is_empty() {
             section {
@@ -245,19 +245,19 @@ fn planned(status: &PublicStatus, now: Now<'_>) -> Markup {
     }
 }
 
-fn outage_entry(incident: &Incident<'_>, now: Now<'_>) -> Markup {
+fn outage_entry(incident: &Incident<'_>, now: Now<'_>) -> Html {
     entry(&incident.headline(), &incident.details(now.zone))
 }
 
 /// Lists the outages that still last.
-fn ongoing_incidents(status: &PublicStatus, now: Now<'_>) -> Markup {
+fn ongoing_incidents(status: &PublicStatus, now: Now<'_>) -> Html {
     let ongoing = incidents(status).filter(|incident| incident.outage.is_ongoing);
     let all = ongoing.map(|incident| (incident.outage.start, outage_entry(&incident, now)));
     dated_list("Ongoing incidents", all.collect(), now)
 }
 
 /// Lists the outages that are over, and the updates that are no longer current.
-fn past_incidents(status: &PublicStatus, now: Now<'_>) -> Markup {
+fn past_incidents(status: &PublicStatus, now: Now<'_>) -> Html {
     let past = incidents(status).filter(|incident| !incident.outage.is_ongoing);
     let outages = past.map(|incident| (incident.outage.end, outage_entry(&incident, now)));
     let over = status.news.iter().filter(|news| !news.is_current);
@@ -266,7 +266,7 @@ fn past_incidents(status: &PublicStatus, now: Now<'_>) -> Markup {
 }
 
 /// A section with the latest entries, newest first.
-fn dated_list(heading: &str, mut all: Vec<(Timestamp, Markup)>, now: Now<'_>) -> Markup {
+fn dated_list(heading: &str, mut all: Vec<(Timestamp, Html)>, now: Now<'_>) -> Html {
     all.sort_by_key(|(at, _)| std::cmp::Reverse(*at));
     html! {
         @if !all.is_empty() {

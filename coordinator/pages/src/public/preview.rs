@@ -1,7 +1,7 @@
 //! The list of StatusPages, and the preview of one. Both need a login, so they can show a page that
 //! is not public, and say how to publish it.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::Metadata;
 
 use super::model::PublicStatus;
@@ -92,7 +92,7 @@ pub fn status_pages(site: &Site, all: &[StatusPageEntry], words: &str) -> String
     document(site, &head, &main)
 }
 
-fn row(StatusPageEntry { metadata, title, publication }: &StatusPageEntry) -> Markup {
+fn row(StatusPageEntry { metadata, title, publication }: &StatusPageEntry) -> Html {
     let is_public = matches!(publication, Publication::Public { .. });
     html! {
         tr {

@@ -1,7 +1,7 @@
 //! The budget of an SLO: its history, its forecast, and the failures that spent it.
 
 use jiff::{SignedDuration, Timestamp};
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::{Slo, SloUnit};
 
 use super::words::{amount, bad_amount, counted, window};
@@ -37,12 +37,7 @@ impl Spender<'_> {
     }
 }
 
-pub(super) fn budget(
-    slo: &Slo,
-    spending: &Spending,
-    around: &Surroundings,
-    now: Now<'_>,
-) -> Markup {
+pub(super) fn budget(slo: &Slo, spending: &Spending, around: &Surroundings, now: Now<'_>) -> Html {
     let mut costs = spending.costs(around, now.at);
     costs.sort_by(|a, b| b.1.total_cmp(&a.1));
     costs.truncate(SPENDERS_MAX);
@@ -98,7 +93,7 @@ pub(super) fn budget(
     }
 }
 
-fn chart(slo: &Slo, spending: &Spending, spenders: &[Spender<'_>], now: Now<'_>) -> Markup {
+fn chart(slo: &Slo, spending: &Spending, spenders: &[Spender<'_>], now: Now<'_>) -> Html {
     let (now_s, window_s) = (seconds(now.at), spending.window_hours as f64 * 3_600.0);
     let plot =
         Plot { steps: 2 * STEPS + STEPS / 10, shown: Default::default(), top: 1.0, height: 230 };
@@ -145,7 +140,7 @@ fn chart(slo: &Slo, spending: &Spending, spenders: &[Spender<'_>], now: Now<'_>)
 
 /// Labels the drops in the budget chart. Each label is a letter (A, B, ...) that identifies the
 /// incident or game day behind the drop. If two labels would overlap, the later label moves down.
-fn keys(axis: &Axis, plot: &Plot, spending: &Spending, spenders: &[Spender<'_>]) -> Markup {
+fn keys(axis: &Axis, plot: &Plot, spending: &Spending, spenders: &[Spender<'_>]) -> Html {
     let mut places: Vec<(f64, f64)> = Vec::new();
     for spender in spenders {
         let at = seconds(spender.event.from);
@@ -172,7 +167,7 @@ fn keys(axis: &Axis, plot: &Plot, spending: &Spending, spenders: &[Spender<'_>])
 /// Draws a bar that shows how the budget was spent. Each incident or game day in `spenders` gets
 /// its own part of the bar. One more part stands for all other bad runs, and the last part is the
 /// remaining budget.
-fn shares(slo: &Slo, spenders: &[Spender<'_>]) -> Markup {
+fn shares(slo: &Slo, spenders: &[Spender<'_>]) -> Html {
     let left = slo.left().unwrap_or_default();
     let (spent, left) = (1.0 - left, left.max(0.0));
     let named = spenders.iter().map(|s| (s.share, s.class(), s.letter.to_string()));
@@ -198,7 +193,7 @@ fn shares(slo: &Slo, spenders: &[Spender<'_>]) -> Markup {
     }
 }
 
-fn table(slo: &Slo, spending: &Spending, spenders: &[Spender<'_>], now: Now<'_>) -> Markup {
+fn table(slo: &Slo, spending: &Spending, spenders: &[Spender<'_>], now: Now<'_>) -> Html {
     let all = slo.amounts.as_ref().map_or(0.0, |amounts| amounts.bad) / spending.amount_of_count;
     let other = all - spenders.iter().map(|s| s.bad).sum::<f64>();
     let what = format!("bad {}", counted(&slo.unit));

@@ -1,6 +1,6 @@
 //! The list of SLOs: which budgets are in danger?
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::{Alert, AlertState, List, Object, OutageState, Slo};
 
 use super::page::{outage_state, tone};
@@ -91,7 +91,7 @@ fn sentence(all: &[(Mark, &Object<Slo>)]) -> String {
     }
 }
 
-fn row(slo: &Object<Slo>, state: Mark) -> Markup {
+fn row(slo: &Object<Slo>, state: Mark) -> Html {
     let Object { metadata, status, .. } = slo;
     let left = status.left().unwrap_or(0.0).clamp(0.0, 1.0);
     html! {

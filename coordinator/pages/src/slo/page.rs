@@ -1,6 +1,6 @@
 //! The pages of SLOs: how much failure can we still afford?
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::{
     Alert, AlertState, Compliance, List, Metadata, Object, OutageState, Rule, Slo, SloUnit,
 };
@@ -68,7 +68,7 @@ pub struct SloPage {
 }
 
 /// What is left of a budget, and for how long: `31 % left, gone at 03:26`.
-pub(crate) fn outlook(slo: &Slo, now: Now<'_>) -> Markup {
+pub(crate) fn outlook(slo: &Slo, now: Now<'_>) -> Html {
     html! {
         @match slo.left() {
             None => "not known",
@@ -151,7 +151,7 @@ fn head(view: &SloPage, now: Now<'_>) -> Head {
 }
 
 /// Explains why budget is left although the page also shows a result below the objective.
-fn budget_note(view: &SloPage) -> Markup {
+fn budget_note(view: &SloPage) -> Html {
     let slo = &view.slo.status;
     if slo.no_data || slo.left().is_none() || slo.is_spent() {
         return html! {};
@@ -172,7 +172,7 @@ fn budget_note(view: &SloPage) -> Markup {
 }
 
 /// Says what an SLO asks for, what it has, and what is wrong with its data.
-fn about(name: &str, slo: &Slo, now: Now<'_>) -> Markup {
+fn about(name: &str, slo: &Slo, now: Now<'_>) -> Html {
     let passed = slo.period.as_ref().map(|period| now.at.duration_since(period.start));
     let passed_seconds = passed.map_or(slo.window_seconds, |passed| passed.as_secs_f64());
     let has = slo.amounts.as_ref().and_then(|amounts| amounts.good_share());
@@ -206,7 +206,7 @@ fn about(name: &str, slo: &Slo, now: Now<'_>) -> Markup {
 }
 
 /// Lists the further objectives of an SLO, or all those of a composite.
-fn objectives(slo: &Slo, now: Now<'_>) -> Markup {
+fn objectives(slo: &Slo, now: Now<'_>) -> Html {
     let is_composite = slo.unit == SloUnit::Composite;
     html! {
         section.first[is_composite] {
@@ -243,7 +243,7 @@ fn objectives(slo: &Slo, now: Now<'_>) -> Markup {
 /// Draws a table of the SLO's alert rules and their burn rates. A burn rate says how fast the error
 /// budget is being spent. Each rate appears as a bar, which is half full when the rate equals the
 /// rule's limit.
-fn burn_rates(site: &Site, slo: &Slo) -> Markup {
+fn burn_rates(site: &Site, slo: &Slo) -> Html {
     let quiet = if slo.stale.is_some() { Mark::Unknown } else { Mark::Up };
     html! {
         section {
@@ -283,7 +283,7 @@ fn burn_rates(site: &Site, slo: &Slo) -> Markup {
     }
 }
 
-fn burn(rate: f64, limit: f64, window_seconds: f64) -> Markup {
+fn burn(rate: f64, limit: f64, window_seconds: f64) -> Html {
     // The scale is logarithmic, from a hundredth of the limit to a hundred times the limit.
     let share = rate / limit.max(1e-9);
     let width = 50.0 + 25.0 * share.clamp(0.01, 100.0).log10();

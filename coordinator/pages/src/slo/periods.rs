@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::{
     Compliance, ComplianceResult, List, Metadata, PeriodResult, PeriodState, compliance_summary,
 };
@@ -70,7 +70,7 @@ pub(super) fn is_missed_so_far(slo: &Metadata, all: &List<Compliance>) -> bool {
 }
 
 /// The section about periods on the page of one objective.
-pub(super) fn of_slo(slo: &Metadata, all: &List<Compliance>) -> Markup {
+pub(super) fn of_slo(slo: &Metadata, all: &List<Compliance>) -> Html {
     let Some(own) = all.items.iter().find(|item| item.metadata.name == slo.name) else {
         return html! {};
     };
@@ -92,7 +92,7 @@ pub(super) fn of_slo(slo: &Metadata, all: &List<Compliance>) -> Markup {
     }
 }
 
-fn table(first: &str, rows: &Markup) -> Markup {
+fn table(first: &str, rows: &Html) -> Html {
     html! {
         table.t.list.of-periods {
             thead { tr {
@@ -104,7 +104,7 @@ fn table(first: &str, rows: &Markup) -> Markup {
     }
 }
 
-fn row(result: &PeriodResult, first: &Markup) -> Markup {
+fn row(result: &PeriodResult, first: &Html) -> Html {
     let state = match result.result {
         ComplianceResult::Met => Mark::Up,
         ComplianceResult::Missed if result.state == PeriodState::Open => Mark::Soon,

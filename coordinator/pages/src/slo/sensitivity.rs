@@ -1,6 +1,6 @@
 //! A table of how soon each rule of an SLO would fire, for several bad shares.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::{Sensitivity, Slo, SmallestOutage, Trigger};
 
 use super::words::counted;
@@ -10,7 +10,7 @@ use crate::ui::words::{duration, percent, text};
 /// The bad shares, in percent, that get a row in the table.
 const PERCENTAGES: [f64; 8] = [100.0, 20.0, 5.0, 2.0, 1.0, 0.5, 0.2, 0.05];
 
-pub(super) fn sensitivity(slo: &Slo) -> Markup {
+pub(super) fn sensitivity(slo: &Slo) -> Html {
     let triggers = Trigger::all(slo, slo);
     let fires = |share: f64| triggers.iter().any(|trigger| trigger.fires_after(share).is_some());
     // One row in which no rule fires is enough.
@@ -30,7 +30,7 @@ pub(super) fn sensitivity(slo: &Slo) -> Markup {
     }
 }
 
-fn smallest_outages(sensitivity: &Sensitivity) -> Markup {
+fn smallest_outages(sensitivity: &Sensitivity) -> Html {
     let cell = |label: &str, outage: &Option<SmallestOutage>| {
         html! {
             td data-l=(label) {
@@ -62,7 +62,7 @@ fn smallest_outages(sensitivity: &Sensitivity) -> Markup {
     }
 }
 
-fn row(triggers: &[Trigger<'_>], percentage: f64) -> Markup {
+fn row(triggers: &[Trigger<'_>], percentage: f64) -> Html {
     let times = || triggers.iter().map(|of| (of, of.fires_after(percentage / 100.0)));
     // Show the earliest rule that pages. If none does, show the earliest one that makes a ticket.
     let firing = times().filter_map(|(of, after)| Some((!of.is_urgent(), after?)));

@@ -1,7 +1,7 @@
 //! The words for what an SLO counts, and for its window. The list, the page and the report share
 //! them, so none of them speaks of runs where an SLO counts events or time.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::{Object, Slo, SloUnit};
 use probity_proto::{percent, times};
 
@@ -42,7 +42,7 @@ pub(crate) fn goal(slo: &Slo) -> String {
 }
 
 /// A link to the SLO's probe, or else what it measures.
-pub(crate) fn measures(Object { metadata, status, .. }: &Object<Slo>) -> Markup {
+pub(crate) fn measures(Object { metadata, status, .. }: &Object<Slo>) -> Html {
     html! {
         @if status.unit == SloUnit::Composite || status.probe.is_empty() {
             (text(&status.measures()))

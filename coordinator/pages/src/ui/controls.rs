@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::{GameDay, GameDayPhase, Incident, Object};
 
 use super::words::text;
@@ -55,7 +55,7 @@ pub struct Permissions {
 
 /// A button that sends the name of an object to `path`. Its id keeps a live update from turning it
 /// into the button of another object.
-pub(crate) fn object_button(path: &str, namespace: &str, name: &str, words: &str) -> Markup {
+pub(crate) fn object_button(path: &str, namespace: &str, name: &str, words: &str) -> Html {
     html! {
         form id={ (path) "/" (namespace) "/" (name) } data-post=(path) data-result="result"
             method="post" {
@@ -67,7 +67,7 @@ pub(crate) fn object_button(path: &str, namespace: &str, name: &str, words: &str
 }
 
 /// Like [`object_button`], for a deletion. The viewer must first confirm the `question`.
-pub(crate) fn removal_button(path: &str, namespace: &str, name: &str, question: &str) -> Markup {
+pub(crate) fn removal_button(path: &str, namespace: &str, name: &str, question: &str) -> Html {
     html! {
         form id={ (path) "/" (namespace) "/" (name) } data-post=(path) data-result="result"
             data-ask=(question) method="post" {
@@ -79,12 +79,12 @@ pub(crate) fn removal_button(path: &str, namespace: &str, name: &str, question: 
 }
 
 /// The link to the form for a new probe.
-pub(crate) fn add_probe_link(may: &Permissions) -> Markup {
+pub(crate) fn add_probe_link(may: &Permissions) -> Html {
     html! { @if !may.edit.is_empty() { a.btn href="/probes/new" { "Add probe" } } }
 }
 
 /// Two buttons for a running game day. One aborts the game day, and the other halts all faults.
-pub(crate) fn end_faults_buttons(may: &Permissions, day: &Object<GameDay>) -> Markup {
+pub(crate) fn end_faults_buttons(may: &Permissions, day: &Object<GameDay>) -> Html {
     const HALT: &str = "End all faults of the cluster, and forbid new ones until \
                         `probity halt lift`?";
     if day.status.phase == GameDayPhase::Ended {
@@ -110,7 +110,7 @@ pub(crate) fn end_faults_buttons(may: &Permissions, day: &Object<GameDay>) -> Ma
 
 /// The form that silences an incident, as far as it lies in one namespace of the viewer. It is also
 /// useful after the incident, if its alerts are flapping.
-pub(crate) fn silence_form(may: &Permissions, incident: &Incident) -> Markup {
+pub(crate) fn silence_form(may: &Permissions, incident: &Incident) -> Html {
     let mut namespaces = incident.alerts.iter().map(|alert| &alert.metadata.namespace);
     html! {
         @if let Some(namespace) = namespaces.find(|namespace| may.publish.contains(namespace)) {
@@ -127,7 +127,7 @@ pub(crate) fn silence_form(may: &Permissions, incident: &Incident) -> Markup {
 }
 
 /// The form that adds a note to the timeline of an incident.
-pub(crate) fn note_form(may: &Permissions, incident: &Object<Incident>) -> Markup {
+pub(crate) fn note_form(may: &Permissions, incident: &Object<Incident>) -> Html {
     let Object { metadata, status, .. } = incident;
     html! {
         @if may.annotate.contains(&metadata.namespace) {

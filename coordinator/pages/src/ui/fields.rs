@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_proto::names::Name;
 
 use super::controls::Permissions;
@@ -36,7 +36,7 @@ impl Choices {
 }
 
 /// The field for a namespace. It is hidden if there is no choice.
-pub(crate) fn namespace_field(choices: &Choices) -> Markup {
+pub(crate) fn namespace_field(choices: &Choices) -> Html {
     let namespaces = &choices.namespaces;
     let usual = choices.usual_namespace();
     let value = choices.chosen_namespace();
@@ -50,7 +50,7 @@ pub(crate) fn namespace_field(choices: &Choices) -> Markup {
 }
 
 /// A field for one line that is not prose, and must be filled in.
-pub(crate) fn required_field(label: &str, name: &str, value: &str, help: &str) -> Markup {
+pub(crate) fn required_field(label: &str, name: &str, value: &str, help: &str) -> Html {
     html! {
         label {
             (label)
@@ -61,7 +61,7 @@ pub(crate) fn required_field(label: &str, name: &str, value: &str, help: &str) -
 }
 
 /// A choice of durations. None of them is "for ever".
-pub(crate) fn duration_field(label: &str, usual: &str) -> Markup {
+pub(crate) fn duration_field(label: &str, usual: &str) -> Html {
     const DURATIONS: [(&str, &str); 9] = [
         ("15m", "15 minutes"),
         ("30m", "30 minutes"),
@@ -87,12 +87,12 @@ pub(crate) fn duration_field(label: &str, usual: &str) -> Markup {
 
 /// The place where the script writes the answer to a form whose `data-result` is `id`. The place
 /// `result` also gets the answer to a form of the previous page.
-pub(crate) fn result_area(id: &str) -> Markup {
+pub(crate) fn result_area(id: &str) -> Html {
     html! { div.result id=(id) role="status" data-keep {} }
 }
 
 /// Stands in place of a form that the viewer may not use.
-pub(crate) fn missing_right(may: &Permissions) -> Markup {
+pub(crate) fn missing_right(may: &Permissions) -> Html {
     html! {
         p {
             @if may.edit == may.publish { "This needs the role operator in the namespace." } @else {

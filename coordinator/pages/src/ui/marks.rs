@@ -1,7 +1,7 @@
 //! Drawings that several pages use. Their positions are percentages, so shapes stretch with the
 //! page while text keeps its size.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::{Outcomes, Voter};
 use probity_proto::reason::Class;
 use probity_proto::text::printable;
@@ -13,7 +13,7 @@ use super::words::text;
 ///
 /// Normal text gets a non-breaking space between a number and its unit. Code keeps its plain
 /// spaces, so that a copied command works.
-pub(crate) fn with_commands(line: &str) -> Markup {
+pub(crate) fn with_commands(line: &str) -> Html {
     html! {
         @for (i, part) in line.split('`').enumerate() {
             @if i % 2 == 1 { code { (printable(part)) } } @else { (text(part)) }
@@ -43,7 +43,7 @@ pub(crate) enum Mark {
 
 /// Renders a status icon. A hidden text, such as "down", gives the icon's meaning to screen
 /// readers.
-pub(crate) fn mark(mark: Mark) -> Markup {
+pub(crate) fn mark(mark: Mark) -> Html {
     let (class, word) = match mark {
         Mark::Up => ("s up", "up"),
         Mark::Down => ("s down", "down"),
@@ -73,7 +73,7 @@ fn newest(voter: &Voter) -> Vec<Class> {
 
 /// Draws the newest runs of a prober: a short stroke for a good run, a tall one for a bad run, and
 /// a gap for a missed run.
-pub(crate) fn ticks(voter: &Voter) -> Markup {
+pub(crate) fn ticks(voter: &Voter) -> Html {
     let shown = newest(voter);
     let (mut good, mut bad) = (String::new(), String::new());
     for (i, class) in shown.iter().enumerate() {
@@ -101,7 +101,7 @@ fn bad_runs(runs: &[Class]) -> String {
 }
 
 /// The newest runs of a target, a row for each prober.
-pub(crate) fn runs_by_prober(site: &Site, voters: &[Voter]) -> Markup {
+pub(crate) fn runs_by_prober(site: &Site, voters: &[Voter]) -> Html {
     const ROWS: usize = 8;
     // A zone is a better label than a prober's name, unless several probers share the zone.
     let label = |voter: &Voter| match voter.voting_zone() {

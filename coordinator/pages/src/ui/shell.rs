@@ -1,7 +1,7 @@
 //! The layout that the dashboard's pages share: the navigation, a banner with the headline, and a
 //! footer. The footer shows how reliable the data is.
 
-use maud::{DOCTYPE, Markup, html};
+use maud::{DOCTYPE, Html, html};
 use probity_api::{AsOf, Member, Metadata, Status};
 use probity_proto::text::printable_lines;
 
@@ -143,9 +143,9 @@ pub(crate) struct Head {
     pub(crate) title: String,
     pub(crate) sentence: String,
     /// Stands beside a heading that is a name.
-    pub(crate) status: Markup,
-    pub(crate) more: Markup,
-    pub(crate) actions: Markup,
+    pub(crate) status: Html,
+    pub(crate) more: Html,
+    pub(crate) actions: Html,
     /// What the search field contains.
     pub(crate) search: Search,
     /// Whether live updates are turned off for this page.
@@ -169,7 +169,7 @@ impl Head {
 }
 
 /// Builds the document.
-pub(crate) fn document(site: &Site, head: &Head, main: &Markup) -> String {
+pub(crate) fn document(site: &Site, head: &Head, main: &Html) -> String {
     let [style, script] = &site.assets;
     let links = html! { link rel="stylesheet" href=(style); script src=(script) defer {} };
     let body = html! {
@@ -186,7 +186,7 @@ pub(crate) fn document(site: &Site, head: &Head, main: &Markup) -> String {
 }
 
 /// The HTML that all documents share, even those without navigation. `links` go into `<head>`.
-pub(crate) fn skeleton(title: &str, tone: Tone, links: &Markup, body: &Markup) -> String {
+pub(crate) fn skeleton(title: &str, tone: Tone, links: &Html, body: &Html) -> String {
     let (colour, mark) = tone.icon();
     let icon = format!(
         "data:image/svg+xml,%3Csvg xmlns='http://www.w3.org/2000/svg' viewBox='0 0 16 16'%3E\
@@ -212,7 +212,7 @@ pub(crate) fn skeleton(title: &str, tone: Tone, links: &Markup, body: &Markup) -
     printable_lines(&page.into_string())
 }
 
-pub(crate) fn brand() -> Markup {
+pub(crate) fn brand() -> Html {
     html! {
         a.brand href="/" {
             svg viewBox="0 0 22 16" aria-hidden="true" { path d="M0 14h8V3h5v11h9" {} }
@@ -221,7 +221,7 @@ pub(crate) fn brand() -> Markup {
     }
 }
 
-fn header(site: &Site, head: &Head) -> Markup {
+fn header(site: &Site, head: &Head) -> Html {
     let now = site.now();
     let time = clock(now.at, now);
     let sections = SECTIONS
@@ -259,7 +259,7 @@ fn header(site: &Site, head: &Head) -> Markup {
 }
 
 /// Shows how reliable the data is: its age, and the health of coordinators and probers.
-fn footer(site: &Site, head: &Head) -> Markup {
+fn footer(site: &Site, head: &Head) -> Html {
     let Site { status, as_of, .. } = site;
     let reached = status.members.iter().filter(|m: &&Member| m.reachable == Some(true)).count();
     let coordinators = count(status.members.len() as u64, "coordinator");
@@ -291,7 +291,7 @@ fn footer(site: &Site, head: &Head) -> Markup {
 }
 
 /// The SVG fill patterns that the drawings share.
-fn patterns() -> Markup {
+fn patterns() -> Html {
     html! {
         svg.defs width="0" height="0" aria-hidden="true" {
             pattern #hatch width="6" height="6" patternUnits="userSpaceOnUse"
@@ -300,7 +300,7 @@ fn patterns() -> Markup {
     }
 }
 
-fn keys() -> Markup {
+fn keys() -> Html {
     html! {
         div #keys popover {
             h2 { "Shortcuts" }

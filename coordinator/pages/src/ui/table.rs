@@ -1,6 +1,6 @@
 //! The parts that all lists share: the filter, and a table with a limited number of rows.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::words::{text, thousands};
 
@@ -15,7 +15,7 @@ pub fn contains_words(texts: &[&str], words: &str) -> bool {
 
 /// The search box that filters a list of `things`. It is left out if the list is empty and no
 /// filter is set.
-pub(crate) fn filter(things: &str, words: &str, found: usize) -> Markup {
+pub(crate) fn filter(things: &str, words: &str, found: usize) -> Html {
     html! {
         @if found > 0 || !words.is_empty() {
             form.filter role="search" aria-label=(things) {
@@ -33,7 +33,7 @@ pub(crate) fn filter(things: &str, words: &str, found: usize) -> Markup {
 }
 
 /// The buttons that lead to the other pages of a filtered list.
-pub(crate) fn pager(words: &str, page: usize, pages: usize) -> Markup {
+pub(crate) fn pager(words: &str, page: usize, pages: usize) -> Html {
     html! {
         @if pages > 1 {
             form.pager {
@@ -51,7 +51,7 @@ pub(crate) fn pager(words: &str, page: usize, pages: usize) -> Markup {
 pub(crate) struct Columns(pub(crate) &'static str, pub(crate) &'static [&'static str]);
 
 impl Columns {
-    pub(crate) fn table<T>(&self, items: &[T], row: impl Fn(&T) -> Markup) -> Markup {
+    pub(crate) fn table<T>(&self, items: &[T], row: impl Fn(&T) -> Html) -> Html {
         html! {
             table class={ "t list " (self.0) } {
                 thead { tr { @for name in self.1 { th { (name) } } } }
@@ -64,12 +64,7 @@ impl Columns {
     }
 
     /// A table below a heading, or nothing if there are no items.
-    pub(crate) fn section<T>(
-        &self,
-        title: &str,
-        items: &[T],
-        row: impl Fn(&T) -> Markup,
-    ) -> Markup {
+    pub(crate) fn section<T>(&self, title: &str, items: &[T], row: impl Fn(&T) -> Html) -> Html {
         html! { @if !items.is_empty() { section { h2 { (title) } (self.table(items, row)) } } }
     }
 }

@@ -7,7 +7,7 @@ use std::fmt;
 
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ZonedDateTime};
-use maud::{Markup, Output, ToHtml, html};
+use maud::{Html, Output, ToHtml, html};
 
 use super::words::between;
 
@@ -120,7 +120,7 @@ pub(crate) fn moment(at: Timestamp, now: Now<'_>) -> Time {
 }
 
 /// A [`moment`], followed by its relative time unless that would repeat the date.
-pub(crate) fn moment_with_age(at: Timestamp, now: Now<'_>) -> Markup {
+pub(crate) fn moment_with_age(at: Timestamp, now: Now<'_>) -> Html {
     html! { (moment(at, now)) @if !now.is_far(at) { " " small { (ago(at, now)) } } }
 }
 

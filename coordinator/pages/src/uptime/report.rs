@@ -1,7 +1,7 @@
 //! The report about one month: how long was each probe up, and when was it down?
 
 use jiff::ToSpan;
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::{Metadata, ProbeUptime, UptimeReport, parse_month, uptime_percent};
 
 use crate::ui::shell::{Head, Section, Site, Tone, document, probe_path};
@@ -54,7 +54,7 @@ pub fn uptime_report(site: &Site, report: &UptimeReport, namespace: &str) -> Str
     document(site, &head, &main)
 }
 
-fn probes(report: &UptimeReport) -> Markup {
+fn probes(report: &UptimeReport) -> Html {
     html! {
         section {
             h2 { "Uptime" small { "the lowest first" } }
@@ -79,7 +79,7 @@ fn probes(report: &UptimeReport) -> Markup {
     }
 }
 
-fn row(probe: &ProbeUptime) -> Markup {
+fn row(probe: &ProbeUptime) -> Html {
     html! {
         tr {
             td { (name(&probe.metadata)) }
@@ -92,7 +92,7 @@ fn row(probe: &ProbeUptime) -> Markup {
     }
 }
 
-fn outages(report: &UptimeReport) -> Markup {
+fn outages(report: &UptimeReport) -> Html {
     let mut shown = report.outages();
     shown.sort_by(|(_, a), (_, b)| b.own_down_seconds().total_cmp(&a.own_down_seconds()));
     shown.truncate(OUTAGES_SHOWN);
@@ -130,7 +130,7 @@ fn outages(report: &UptimeReport) -> Markup {
     }
 }
 
-fn name(probe: &Metadata) -> Markup {
+fn name(probe: &Metadata) -> Html {
     html! {
         a href=(probe_path(&probe.namespace, &probe.name)) data-row { (text(probe.shown_name())) }
         " " small { (text(&probe.namespace)) }

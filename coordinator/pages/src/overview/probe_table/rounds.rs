@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use jiff::Timestamp;
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::{FailingPeriod, HealthState, RunOrigin, RunOutcome};
 
 use super::model::ProbeRow;
@@ -45,7 +45,7 @@ pub(super) fn collect_rounds(row: &ProbeRow, now: Timestamp) -> Vec<Tally> {
     rounds
 }
 
-pub(super) fn bars(rounds: &[Tally]) -> Markup {
+pub(super) fn bars(rounds: &[Tally]) -> Html {
     let path = |level: Level| {
         let mut path = String::new();
         for (index, _) in rounds.iter().enumerate().filter(|(_, round)| round.level() == level) {
@@ -63,7 +63,7 @@ pub(super) fn bars(rounds: &[Tally]) -> Markup {
     }
 }
 
-pub(super) fn sparkline(rounds: &[Tally]) -> Markup {
+pub(super) fn sparkline(rounds: &[Tally]) -> Html {
     let values = Vec::from_iter(rounds.iter().map(Tally::latency));
     let top = 1.2 * values.iter().flatten().copied().fold(1e-6, f64::max);
     let plot = Plot { steps: ROUNDS, shown: Shown::default(), top, height: 22 };

@@ -1,6 +1,6 @@
 //! One row of the table of probes. The line below the name has the error, or else the target.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::{Check, Health, HealthReason, HealthState, Metadata, Outcome, ZoneCondition};
 use probity_proto::check::CheckName;
 use probity_proto::text::{printable, shorten};
@@ -19,7 +19,7 @@ use crate::ui::words::{capitalized, duration, percent, text};
 /// Longer names and notes are cut, so that the page stays small.
 const TEXT_CHARS_MAX: usize = 120;
 
-pub(super) fn row(site: &Site, probe: &ProbeRow) -> Markup {
+pub(super) fn row(site: &Site, probe: &ProbeRow) -> Html {
     let now = site.now();
     let Metadata { namespace, name, .. } = &probe.metadata;
     let rounds = collect_rounds(probe, now.at);

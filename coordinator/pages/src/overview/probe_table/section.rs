@@ -1,6 +1,6 @@
 //! The table of probes with its tabs and its pager. Each of their links keeps the search.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::HealthState;
 
 use super::model::ProbeTable;
@@ -11,7 +11,7 @@ use crate::ui::search::Search;
 use crate::ui::shell::Site;
 use crate::ui::words::{text, thousands};
 
-pub(crate) fn probe_table(site: &Site, table: &ProbeTable, search: &Search) -> Markup {
+pub(crate) fn probe_table(site: &Site, table: &ProbeTable, search: &Search) -> Html {
     let total = thousands(table.counts.values().sum::<usize>() as u64);
     html! {
         section #probes .first {
@@ -51,7 +51,7 @@ fn path(search: &Search, status: Option<&HealthState>) -> String {
     }
 }
 
-fn tabs(table: &ProbeTable, search: &Search, total: &str) -> Markup {
+fn tabs(table: &ProbeTable, search: &Search, total: &str) -> Html {
     let current =
         |status: Option<&HealthState>| (status == table.status.as_ref()).then_some("true");
     html! {
@@ -69,7 +69,7 @@ fn tabs(table: &ProbeTable, search: &Search, total: &str) -> Markup {
     }
 }
 
-fn pager(table: &ProbeTable, search: &Search) -> Markup {
+fn pager(table: &ProbeTable, search: &Search) -> Html {
     let link = |page: usize| format!("{}&page={page}", path(search, table.status.as_ref()));
     html! {
         @if table.pages > 1 {

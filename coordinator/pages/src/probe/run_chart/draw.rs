@@ -1,7 +1,7 @@
 //! Draws the chart. Each line and each row of bars carries the name of its zone.
 
 use jiff::Timestamp;
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::History;
 use probity_proto::text::shorten;
 
@@ -26,7 +26,7 @@ const COLOURS: usize = 4;
 /// The least width of a bar, as a share of the axis.
 const BAR_MIN: f64 = 0.0025;
 
-pub(crate) fn run_chart(site: &Site, source: &Source<'_>, events: &[Event]) -> Markup {
+pub(crate) fn run_chart(site: &Site, source: &Source<'_>, events: &[Event]) -> Html {
     let now = site.now();
     let edges = source.edges();
     let mut axis = Axis::new(edges[0], edges[edges.len() - 1]);
@@ -90,7 +90,7 @@ fn label(axis: &Axis, history: &History, band: &Band<'_>, now: Now<'_>) -> Label
     Label { at, text, is_centred: false }
 }
 
-fn latency(lanes: &[Lane<'_>], steps: usize) -> Markup {
+fn latency(lanes: &[Lane<'_>], steps: usize) -> Html {
     let all = Vec::from_iter(lanes.iter().flat_map(|zone| zone.latencies.iter().copied()));
     if all.iter().all(Option::is_none) {
         return html! {};
@@ -143,7 +143,7 @@ fn place_names(plot: &Plot, lanes: &[Lane<'_>]) -> Vec<(usize, f64)> {
     names
 }
 
-fn bars(axis: &Axis, zone: &Lane<'_>) -> Markup {
+fn bars(axis: &Axis, zone: &Lane<'_>) -> Html {
     let name = text(&shorten(zone.zone, NAME_CHARS_MAX));
     let summary =
         format!("Runs {name}: {} of {} bars show failures", count_failed(zone), zone.bars.len());

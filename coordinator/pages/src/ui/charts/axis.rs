@@ -2,7 +2,7 @@
 //! (marks) cross all lanes.
 
 use jiff::{Span, Timestamp};
-use maud::{Markup, html};
+use maud::{Html, html};
 use probity_api::History;
 
 use super::labels::{Label, labels};
@@ -47,7 +47,7 @@ pub(crate) struct Axis {
     /// If set, ticks are labelled with the time elapsed since this moment.
     pub(crate) zero: Option<f64>,
     pub(crate) shown: Shown,
-    behind: Vec<Markup>,
+    behind: Vec<Html>,
     words: Vec<Label>,
     /// The start and the end of each band of outages.
     outages: Vec<(f64, f64)>,
@@ -172,7 +172,7 @@ impl Axis {
 
     /// Draws a whole chart: the chart rows in `lanes`, with this time axis below them. If `class`
     /// is `zoom`, the viewer can drag to select a time range.
-    pub(crate) fn draw(&self, now: Now<'_>, class: &str, lanes: &Markup) -> Markup {
+    pub(crate) fn draw(&self, now: Now<'_>, class: &str, lanes: &Html) -> Html {
         let is_cut = self.shown != Shown::default();
         let line = |words: &[Label]| {
             let words = html! { svg.words height="16" aria-hidden="true" { (labels(words)) } };
@@ -199,7 +199,7 @@ fn first_words(name: &str) -> String {
 
 /// Renders a lane, which is one horizontal row of a chart. The lane shows a name, a drawing and the
 /// newest value.
-pub(crate) fn lane(name: &Markup, drawing: &Markup, value: &Markup) -> Markup {
+pub(crate) fn lane(name: &Html, drawing: &Html, value: &Html) -> Html {
     html! { div.lane { span.name { (name) } (drawing) span.val { (value) } } }
 }
 

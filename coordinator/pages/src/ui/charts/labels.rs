@@ -4,7 +4,7 @@
 
 use std::ops::Range;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::plot::pc;
 
@@ -52,7 +52,7 @@ impl Label {
 }
 
 /// Draws one line of labels. If two collide, only the first one is drawn.
-pub(crate) fn labels(all: &[Label]) -> Markup {
+pub(crate) fn labels(all: &[Label]) -> Html {
     let (mut on_phone, mut on_desk) = (Vec::new(), Vec::new());
     html! {
         @for label in all.iter().filter(|label| label.take_room(WIDTHS[1], &mut on_desk)) {

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 /// Formats a share as an SVG length in percent.
 pub(crate) fn pc(share: f64) -> String {
@@ -49,7 +49,7 @@ pub(crate) fn strip(
     loud_from: f64,
     height: u32,
     name: &str,
-) -> Markup {
+) -> Html {
     let base = |has_value| -> String {
         stretches(shares, has_value).map(|r| format!("M{} 19h{}", r.start, r.len())).collect()
     };
@@ -77,7 +77,7 @@ pub(crate) fn strip(
 }
 
 /// A small horizontal bar for a table cell. Its width is `share` of the cell.
-pub(crate) fn bar(share: f64, class: &str) -> Markup {
+pub(crate) fn bar(share: f64, class: &str) -> Html {
     let width = pc(share.clamp(0.01, 1.0));
     html! { svg height="12" aria-hidden="true" { rect.w.(class) width=(width) height="12" {} } }
 }
@@ -118,13 +118,13 @@ impl Plot {
         format!("M{} {}h1{}h1", 2 * range.start, y(range.start), rest.collect::<String>())
     }
 
-    pub(crate) fn line(&self, values: &[Option<f64>], class: &str) -> Markup {
+    pub(crate) fn line(&self, values: &[Option<f64>], class: &str) -> Html {
         let d: String = stretches(values, true).map(|range| self.path(values, &range)).collect();
         html! { path class=(class) d=(d) {} }
     }
 
     /// The area between a line and 0.
-    pub(crate) fn area(&self, values: &[Option<f64>], class: &str) -> Markup {
+    pub(crate) fn area(&self, values: &[Option<f64>], class: &str) -> Html {
         let closed = |r: Range<usize>| format!("{}V200H{}z", self.path(values, &r), 2 * r.start);
         html! { path.area.(class) d=(stretches(values, true).map(closed).collect::<String>()) {} }
     }
@@ -138,9 +138,9 @@ impl Plot {
         &self,
         name: &str,
         grid: &[(f64, String)],
-        paths: &Markup,
-        over: &Markup,
-    ) -> Markup {
+        paths: &Html,
+        over: &Html,
+    ) -> Html {
         html! {
             svg.plot height=(self.height) role="img" aria-label=(name) {
                 @for y in grid.iter().map(|(value, _)| pc(self.y(*value))) {
@@ -160,11 +160,7 @@ impl Plot {
 
 /// The text beside a chart. It normally shows `usual`. While the pointer is over the chart, the
 /// page's script shows the value under the pointer instead.
-pub(crate) fn readout(
-    usual: &str,
-    values: &[Option<f64>],
-    write: impl Fn(f64) -> String,
-) -> Markup {
+pub(crate) fn readout(usual: &str, values: &[Option<f64>], write: impl Fn(f64) -> String) -> Html {
     let texts: Vec<String> = values.iter().map(|v| v.map(&write).unwrap_or_default()).collect();
     html! { b data-values=(texts.join("|")) { (usual) } }
 }
