@@ -66,22 +66,31 @@ fn only_a_fault_on_traffic_may_be_idle_on_one_host() {
         ("network.partition", false, Inconclusive),
         ("cpu.load", true, Inconclusive),
     ] {
-        let mut stage = Stage { has_traffic, ..Stage::new() };
-        stage.world.join("idle", "b");
-        let faults = vec![fault_on("injector", kind), fault_on("idle", kind)];
-        stage.start(plan(
-            vec![PlannedStep { faults, ..step("cut", "db", 5) }],
-            vec![stays_up("shop")],
-        ));
+        let day = run_with_idle_host(Stage { has_traffic, ..Stage::new() }, kind);
 
-        for _ in 0..20 {
-            follow_order(&mut stage.world, "idle", FaultState::Active);
-            stage.play(1);
-        }
-
-        let day = stage.finish();
         assert_eq!(day.result(), result, "{kind}: {}", day.result_reason);
     }
+}
+
+#[test]
+fn end_of_an_older_log_does_not_pass_a_game_day_with_an_idle_host() {
+    let mut stage = Stage::new();
+    stage.world.state.meta_mut().version = 6;
+
+    let day = run_with_idle_host(stage, "network.partition");
+
+    assert_eq!(day.result(), Inconclusive, "{}", day.result_reason);
+}
+
+fn run_with_idle_host(mut stage: Stage, kind: &str) -> GameDayRecord {
+    stage.world.join("idle", "b");
+    let faults = vec![fault_on("injector", kind), fault_on("idle", kind)];
+    stage.start(plan(vec![PlannedStep { faults, ..step("cut", "db", 5) }], vec![stays_up("shop")]));
+    for _ in 0..20 {
+        follow_order(&mut stage.world, "idle", FaultState::Active);
+        stage.play(1);
+    }
+    stage.finish()
 }
 
 #[test]
