@@ -290,7 +290,10 @@ fn by_incident(mut all: Vec<Firing<'_>>) -> Vec<Firing<'_>> {
     });
     let (mut places, mut firsts) = (BTreeMap::new(), Vec::<Firing<'_>>::new());
     for firing in all {
-        let place = *places.entry(firing.alert.status.incident).or_insert(firsts.len());
+        let place = match firing.alert.status.incident {
+            Some(incident) => *places.entry(incident).or_insert(firsts.len()),
+            None => firsts.len(),
+        };
         match firsts.get_mut(place) {
             Some(first) => first.others.push(firing),
             None => firsts.push(firing),
