@@ -276,11 +276,6 @@ impl Authority {
             self.not_after_s,
         );
         params.distinguished_name.push(DnType::CommonName, subject.name.as_str());
-        if let Some(server) = subject.grants.iter().find(|grant| grant.role.is_part()) {
-            // A server of release 4742b6e starts only if this unit names its role. Such a prober
-            // can enrol and renew at a newer cluster.
-            params.distinguished_name.push(DnType::OrganizationalUnitName, server.role.as_str());
-        }
         let mut values: Vec<String> = subject.grants.iter().map(Grant::in_certificate).collect();
         let lifetime_s = lifetime.min(LIFETIME_MAX).as_secs();
         if (params.not_after - params.not_before).whole_seconds().unsigned_abs() != lifetime_s {

@@ -136,12 +136,6 @@ pub(crate) async fn observe(api: &mut Api, args: ObserveArgs, output: Output) ->
         observe: Some(observation),
         ..StartGameDayRequest::default()
     };
-    if args.max_errors.is_some() {
-        let dry = StartGameDayRequest { dry_run: true, ..request.clone() };
-        if !api.call(async |mut c| c.start_game_day(dry.clone()).await).await?.limits_errors {
-            return Err(Fail::no("the cluster does not support --max-errors: upgrade it first"));
-        }
-    }
     let (interrupts, own_interrupts) = (Interrupts::listen()?, Interrupts::with_hangup()?);
     let reply = api.call(async |mut c| c.start_game_day(request.clone()).await).await?;
     let mut lines = vec![format!("{}: {} must {goal}", reply.name, args.probes.join(", ")).into()];

@@ -330,7 +330,7 @@ state! {
     /// Maintenance windows that have ended. Only the newest are kept.
     past_maintenance: PastMaintenanceRecord = 123,
         key |r| path_key([&number_key(r.end_us.max(0) as u64), &r.namespace, &r.maintenance]);
-    /// The timelines of each game day, called lanes. A lane holds the outcomes of one probe, or the
+    /// The lanes of the chart of each game day. A lane holds the outcomes of one probe, or the
     /// burn rates of one alert.
     game_day_lanes: GameDayLaneRecord = 124,
         key |r| path_key([&r.namespace, &r.subject, &r.game_day]);
