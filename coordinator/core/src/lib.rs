@@ -34,15 +34,15 @@ pub mod slo;
 mod state;
 mod table;
 pub mod token_text;
+pub mod upgrade;
 
 pub use alerting::{annotations, news, probe_alerts};
 pub use apply::deadline::next_deadline;
 pub use apply::workload::is_long;
 pub use apply::{apply, deadline, invariants, restore};
 pub use checks::{account, assign, verdict, votes};
-pub use cluster::upgrade::{COMMAND_VERSION, LAST_RELEASE_VERSION};
 pub use cluster::{
-    access, expiry, invitations, members, silent_members, state_differences, tokens, upgrade,
+    access, expiry, invitations, members, silent_members, state_differences, tokens,
 };
 pub use fleet::{blindness, placement, push, rows, runner_notes};
 pub use gameday::lanes;
@@ -51,3 +51,4 @@ pub use resources::{admission, capacity, discovery};
 pub use state::guarded::Guarded;
 pub use state::{LoadError, Revisions, State, audit, events, invited, requests, resource_key};
 pub use table::{Change, Key, Record, Table, number_key, pair_key, pair_prefix, path_key};
+pub use upgrade::{COMMAND_VERSION, LAST_RELEASE_VERSION};

@@ -254,8 +254,8 @@ fn assert_core_levels(folder: &str, levels: &str) {
 
 #[test]
 fn modules_of_the_core_use_only_lower_levels() {
-    const LEVELS: &str = "lib apply desired review resources cluster migrations drills fleet \
-        gameday alerting slo history maintenance checks state";
+    const LEVELS: &str = "lib apply desired review resources upgrade migrations cluster drills \
+        fleet gameday alerting slo history maintenance checks state";
     assert_core_levels("", LEVELS);
 }
 

@@ -22,13 +22,13 @@ use crate::alerting::muting::{silences, stop};
 use crate::alerting::outbox::undelivered;
 use crate::alerting::pages::acknowledgements;
 use crate::checks::recency;
-use crate::cluster::{access, clocks, members, silent_members, state_differences, upgrade};
+use crate::cluster::{access, clocks, members, silent_members, state_differences};
 use crate::fleet::{self, blindness, lost_slots, outliers, push, rebalance, rows};
 use crate::gameday::launch;
 use crate::refusal::refused;
 use crate::resources::{self, discovery, windows};
 use crate::state::{CurrentCommand, State, audit, desired_changes, events, log_gap, requests};
-use crate::{bounds, drills, gameday, history, migrations};
+use crate::{bounds, drills, gameday, history, migrations, upgrade};
 
 /// Applies the command at `index` of the log. It never fails: a refusal is a result, too.
 pub fn apply(state: &mut State, index: u64, command: &Command) -> CommandResult {

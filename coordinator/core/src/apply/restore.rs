@@ -17,11 +17,11 @@ use probity_proto::v1::*;
 use crate::alerting::built_in::{warnings, zone_notices};
 use crate::alerting::pages::reminders;
 use crate::checks::assign;
-use crate::cluster::{silent_members, state_differences, upgrade};
+use crate::cluster::{silent_members, state_differences};
 use crate::fleet::{closing, rows};
-use crate::gameday;
 use crate::refusal::refused;
 use crate::state::{State, audit, events};
+use crate::{gameday, upgrade};
 
 /// How far the log index of a restored cluster jumps ahead of the backup. Fences and revisions jump
 /// with it. The jump must be larger than the old cluster's progress after the backup, so that no

@@ -1,4 +1,4 @@
-//! The cluster itself: its members, their versions and states, and the credentials that it accepts.
+//! The cluster itself: its members and their states, and the credentials that it accepts.
 
 pub mod access;
 pub(crate) mod clocks;
@@ -8,4 +8,3 @@ pub mod members;
 pub mod silent_members;
 pub mod state_differences;
 pub mod tokens;
-pub mod upgrade;

@@ -45,8 +45,8 @@ pub(super) fn note(state: &mut State, effect: &EffectDone) {
     });
 }
 
-/// What the older release began the key of an episode with. From 0.5.0 on, that has the time at which
-/// the alert fired, which is known only if today's rules fire that alert too, under any number.
+/// What the older release began the key of an episode with. From 0.5.0 on, that has the time at
+/// which the alert fired. It is known only if today's rules fire that alert too, under any number.
 fn key_prefix(state: &State, episode: &str) -> Option<String> {
     if state.follows(Rule::KeysNameTime) {
         let (alert, _) = episode.rsplit_once('#')?;
