@@ -155,6 +155,13 @@ pub fn down_times(state: &State, check: &CheckRecord) -> DownTimes {
     DownTimes { check: union(times), zones }
 }
 
+/// Whether the run at `at_us` is older than all streaks. Releases up to 0.4.0 stored none.
+pub(crate) fn predates_streaks(state: &State, check: &str, at_us: i64) -> bool {
+    let interval_us = state.checks.get(check).map_or(0, |check| check.interval_us);
+    let next_slot_us = at_us.saturating_add_unsigned(interval_us.max(1));
+    all_streaks(state, check).all(|streak| streak.from_us >= next_slot_us)
+}
+
 /// The latest stored bad run of a check, also if its prober has restarted or left since.
 pub fn last_bad_us(state: &State, check: &str) -> Option<i64> {
     let bad = all_streaks(state, check).filter(|streak| Failing::Bad.includes(streak.outcome));

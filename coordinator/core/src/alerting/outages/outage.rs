@@ -169,7 +169,11 @@ fn from_record(
         }
         all.push((check, recorded));
     }
-    if !all.iter().any(|(_, recorded)| recorded.run_history.fails_near(alerted_us)) {
+    let has_first_run = |(check, recorded): &(String, Recorded)| {
+        recorded.run_history.fails_near(alerted_us)
+            && !recorded::predates_streaks(state, check, alerted_us)
+    };
+    if !all.iter().any(has_first_run) {
         return None;
     }
     let starts = all.iter().map(|(_, one)| one.run_history.start_of(alerted_us, time_us.start));
@@ -343,7 +347,11 @@ pub fn of_down(state: &State, name: &str) -> Option<Story> {
         None => bad_runs::is_stale(&latest, timeout_us, state.now()),
     };
     let mut story = Story::default();
-    if recorded.complete_from_us <= start_us && recorded.run_history.fails_near(down_us) {
+    let voted = alert_counts::of_down_check(state, name, None);
+    let voted_us = voted.map_or(down_us, |runs| runs.first_us);
+    let is_complete =
+        recorded.complete_from_us <= start_us && !recorded::predates_streaks(state, name, voted_us);
+    if is_complete && recorded.run_history.fails_near(down_us) {
         let run_history = recorded.run_history.since(start_us);
         let periods = run_history.periods();
         let runs = Runs::Recorded(run_history, recorded.zones);
