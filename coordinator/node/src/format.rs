@@ -238,7 +238,7 @@ mod tests {
     const FORMAT_2: [&str; 4] = [STATE_FILE, "raft-0.wal", "raft-1.wal", "history/01.segment"];
 
     fn assert_copied(dir: &Path, files: &[&str]) {
-        let copy = dir.join("before-format-8");
+        let copy = dir.join("before-format-9");
         for name in files {
             assert_eq!(fs::read_to_string(copy.join(name)).expect(name), *name);
         }
@@ -263,15 +263,15 @@ mod tests {
         let dir = earlier_store(&FORMAT_2);
         fs::write(dir.path().join(FORMAT_FILE), "3\n").expect("written");
         prepare(dir.path(), || false).expect("migrated");
-        assert_eq!(check(&dir.path().join("before-format-8")).expect("readable"), Some(3));
+        assert_eq!(check(&dir.path().join("before-format-9")).expect("readable"), Some(3));
     }
 
     #[test]
     fn migration_begins_again_after_a_crash_at_any_step() {
         let remains = [
-            "before-format-8.unfinished/coordinator.redb",
-            "before-format-8.unfinished/history/01.segment",
-            "before-format-8/coordinator.redb",
+            "before-format-9.unfinished/coordinator.redb",
+            "before-format-9.unfinished/history/01.segment",
+            "before-format-9/coordinator.redb",
             "format.unfinished",
         ];
         for left in remains {

@@ -87,7 +87,16 @@ mod tests {
     #[test]
     fn single_bad_run_differs_from_none_and_from_no_data() {
         let (good, bad) = (vec![0, 500, 495, 0], vec![0, 0, 1, 4]);
-        let series = Series { good, bad, missed: vec![3], ..Series::default() };
+        let (watched_seconds, down_seconds) =
+            (vec![0.0, 500.0, 496.0, 4.0], vec![0.0, 0.0, 1.0, 4.0]);
+        let series = Series {
+            good,
+            bad,
+            missed: vec![3],
+            watched_seconds,
+            down_seconds,
+            ..Series::default()
+        };
         assert_eq!(runs_row("eu".to_owned(), &series), ["eu", "·▁▂█", "99.500%", "5", "3"]);
     }
 }

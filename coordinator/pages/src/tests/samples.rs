@@ -118,7 +118,8 @@ pub(super) fn outage(state: &str, seconds: i64) -> Value {
     let end = (time(BEGAN) + jiff::SignedDuration::from_secs(seconds)).to_string();
     json!({
         "state": state, "startedAt": BEGAN, "lastBadAt": end, "endedAt": end, "seconds": seconds,
-        "recoveredAt": (state == "recovered").then_some(&end), "badRuns": 3,
+        "recoveredAt": (state == "recovered").then_some(&end), "badRuns": 3, "relapses": 0,
+        "endUnseen": false, "goodRuns": 0, "goodRunsSince": 0,
     })
 }
 
