@@ -80,9 +80,13 @@ fn read_request(api: &Api, args: &ChangeArgs) -> Result<ApplyRequest, Fail> {
     let files = read_files(&args.files.file)?;
     let values = parameters::read(&args.set)?;
     let has = |part: &str| files.iter().any(|file| file.text.contains(part));
-    if !values.is_empty() || has("namespace") || has("$(params.") {
+    if args.prune || !values.is_empty() || has("namespace") || has("$(params.") {
         let parsed =
             probity_resources::parse_to_store(&parser_files(&files), &api.namespace, &values);
+        if args.prune {
+            // The coordinator rejects this too, but a misuse has its own exit code.
+            parsed.check_prune().map_err(Fail::misuse)?;
+        }
         if parsed.problems.is_empty() {
             parameters::check_used(&values, &parsed.parameters)?;
         }
