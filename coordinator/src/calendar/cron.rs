@@ -11,6 +11,7 @@ use croner::parser::{CronParser, Seconds, Year};
 use croner::{CivilDateTime, Cron, CronDateTime, Resolution, Weekday};
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ZonedDateTime};
+use probity_proto::last_release::loose_cron;
 
 /// How many years ahead the search for the next occurrence of a cron pattern goes. This is enough
 /// for the 29th of February, which occurs at least once in eight years.
@@ -34,7 +35,15 @@ pub(super) fn parse_with(text: &str, needs_both_days: bool) -> Result<Cron, Stri
     }
     let parser = CronParser::builder().seconds(Seconds::Disallowed).year(Year::Disallowed);
     let parser = parser.dom_and_dow(needs_both_days).build();
-    parser.parse(text).map_err(|error| invalid(&error.to_string()))
+    parser.parse(text).map_err(|error| {
+        let strict = loose_cron::strict(text);
+        match parser.parse(&strict) {
+            Ok(_) => invalid(&format!(
+                "a name is in the wrong field, or a part has no effect; it would mean {strict:?}"
+            )),
+            Err(_) => invalid(&error.to_string()),
+        }
+    })
 }
 
 /// Finds a time zone in the files of this host.
@@ -113,8 +122,6 @@ fn is_usual(pattern: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use probity_proto::last_release::loose_cron;
-
     use super::*;
 
     fn times(pattern: &str) -> Vec<Timestamp> {
@@ -135,7 +142,8 @@ mod tests {
             ("0 0 * * 1,L", "0 0 * * 1"),
             ("0 0 13 * L", "0 0 13 * *"),
         ] {
-            assert!(parse(loose).is_err(), "{loose}");
+            let error = parse(loose).expect_err(loose);
+            assert!(error.ends_with(&format!("{:?}", loose_cron::strict(loose))), "{error}");
             assert_eq!(times(&loose_cron::strict(loose)), times(strict), "{loose}");
         }
     }
