@@ -56,6 +56,8 @@ class Receiver:
         self.traces, self.resources = {}, set()
         # An answer that replaces success.
         self.refusal = None
+        # The body of each response.
+        self.response = b""
 
     def take_metrics(self, body):
         request = metrics_pb.ExportMetricsServiceRequest.FromString(body)
@@ -115,7 +117,7 @@ class GrpcReceiver(Receiver):
             if self.refusal:
                 context.abort(self.refusal, "refused")
             take(body)
-            return b""
+            return self.response
 
         methods = {"Export": grpc.unary_unary_rpc_method_handler(export)}
         return grpc.method_handlers_generic_handler(
@@ -141,8 +143,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.send_response(status)
         for name, value in headers.items():
             self.send_header(name, value)
-        self.send_header("content-length", "0")
+        self.send_header("content-length", str(len(receiver.response)))
         self.end_headers()
+        self.wfile.write(receiver.response)
 
     def log_message(self, *_):
         pass
@@ -252,6 +255,25 @@ class Exports(unittest.TestCase):
             self.expect(lambda: re.search(r"prober \S+: \d+ spans dropped", self.status()))
             self.assertIn("OTEL_EXPORTER_OTLP_HEADERS", self.status())
 
+    def test_partial_success_shows_in_the_status(self):
+        one, other = GrpcReceiver(self, is_secure=False), HttpReceiver(self, scheme="http")
+        response = trace_pb.ExportTraceServiceResponse(partial_success={"rejected_spans": 1})
+        one.response = other.response = response.SerializeToString()
+        for url in [f"http://127.0.0.1:{one.port}", f"{other.url}/v1/traces"]:
+            self.up({"TRACES_ENDPOINT": url})
+
+            self.expect(lambda: re.search(r"prober \S+: \d+ spans dropped", self.status()))
+
+    def test_redirect_and_login_page_show_in_the_status(self):
+        login, gateway, page = (HttpReceiver(self, scheme="http") for _ in range(3))
+        gateway.refusal = (307, {"location": f"{login.url}/v1/traces"})
+        page.refusal, page.response = (200, {"content-type": "text/html"}), b"<form></form>"
+        for receiver in [gateway, page]:
+            self.up({"TRACES_ENDPOINT": f"{receiver.url}/v1/traces", "HEADERS": "tenant=secret"})
+
+            self.expect(lambda: re.search(r"prober \S+: \d+ spans dropped", self.status()))
+        self.assertEqual(login.requests, set())
+
     def test_collector_that_hangs_does_not_block_the_shutdown(self):
         listener = self.enterContext(socket.create_server(("127.0.0.1", 0)))
         url = f"http://127.0.0.1:{listener.getsockname()[1]}/v1/traces"
@@ -354,7 +376,7 @@ class Exports(unittest.TestCase):
         variables = {"TRACES_ENDPOINT": f"{secure.url}/v1/traces", "HEADERS": "tenant=secret"}
         self.up(variables | {"CERTIFICATE": FILES / "ca.crt"})
 
-        self.expect(lambda: plain.requests or "could not export spans" in self.log())
+        self.expect(lambda: plain.requests or "redirects are not followed" in self.log())
         self.assertTrue(secure.requests)
         self.assertEqual(plain.requests, set())
 

@@ -151,8 +151,8 @@ impl Signal {
         let timeout = duration(self.setting("TIMEOUT"), warnings).unwrap_or(TIMEOUT_DEFAULT);
         if endpoint.protocol == Protocol::Http {
             let client = reqwest::blocking::Client::builder().timeout(timeout);
-            // After a redirect to http://, the headers would go in clear text.
-            let client = client.https_only(endpoint.uses_tls());
+            // Any header can be a credential, and a redirect would pass it on.
+            let client = client.redirect(reqwest::redirect::Policy::none());
             return Ok(Transport::Http(self.certificates(warnings)?.http_client(client)?));
         }
         let mut grpc = Channel::from_shared(endpoint.url.clone())

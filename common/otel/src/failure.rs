@@ -78,6 +78,10 @@ impl Hints {
         let add_path = "check the path: the endpoint of one signal is a whole URL, such as \
              http://collector:4318/v1/traces";
         let add_headers = "check the credentials in OTEL_EXPORTER_OTLP_HEADERS";
+        let use_final = "redirects are not followed: use the collector's final URL, and check the \
+             credentials in OTEL_EXPORTER_OTLP_HEADERS";
+        let pass_login = "this stands for a web page, such as a login: check the endpoint, and the \
+             credentials in OTEL_EXPORTER_OTLP_HEADERS";
         let mut hints = Vec::new();
         match endpoint.protocol {
             Protocol::Grpc => {
@@ -87,6 +91,7 @@ impl Hints {
             }
             Protocol::Http => {
                 hints.extend([("code: 404", add_path), ("code: 401", add_headers)]);
+                hints.extend([("code: 30", use_final), ("code: 511", pass_login)]);
                 if endpoint.port == Some(GRPC_PORT) {
                     hints.push(("", use_grpc));
                 }
@@ -140,6 +145,8 @@ mod tests {
             (Protocol::Http, 4317, "network error", Some("=grpc")),
             (Protocol::Http, 4318, "network error", None),
             (Protocol::Http, 4318, "failed with status code: 404", Some("/v1/traces")),
+            (Protocol::Http, 4318, "failed with status code: 302", Some("final URL")),
+            (Protocol::Http, 4318, "failed with status code: 511", Some("login")),
         ] {
             let endpoint = Endpoint { protocol, port: Some(port), url: String::new() };
 

@@ -11,6 +11,7 @@ mod endpoint;
 mod exporters;
 mod failure;
 mod metrics;
+mod partial_success;
 mod pausing_client;
 mod resource;
 mod scope;

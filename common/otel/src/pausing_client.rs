@@ -2,13 +2,15 @@
 //!
 //! The SDK obeys it only within the time limit of one export, and does not pass it on. So during
 //! the pause, this client repeats the collector's answer without sending a request.
+//!
+//! The SDK takes any 2xx for success, so this client gives a gateway's login page the status 511.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
 use opentelemetry_http::{Bytes, HttpClient, HttpError, Request, Response};
 use reqwest::StatusCode;
-use reqwest::header::RETRY_AFTER;
+use reqwest::header::{CONTENT_TYPE, RETRY_AFTER};
 
 /// A wrong header must not stop the export for days.
 const PAUSE_MAX: Duration = Duration::from_secs(300);
@@ -33,6 +35,15 @@ impl Pause {
             }
         };
         Some(Pause { status, until: Instant::now() + length.min(PAUSE_MAX) })
+    }
+}
+
+/// Whether a response is a web page, which no collector sends.
+fn is_page(response: &Response<Bytes>) -> bool {
+    let body = response.body();
+    match response.headers().get(CONTENT_TYPE).and_then(|value| value.to_str().ok()) {
+        Some(kind) => kind.to_ascii_lowercase().contains("html") && body.contains(&b'<'),
+        None => body.starts_with(b"<"),
     }
 }
 
@@ -62,7 +73,10 @@ impl<C: HttpClient> HttpClient for PausingClient<C> {
             let answer = Response::builder().status(status).header(RETRY_AFTER, left.as_secs() + 1);
             return Ok(answer.body(Bytes::new())?);
         }
-        let response = self.inner.send_bytes(request).await?;
+        let mut response = self.inner.send_bytes(request).await?;
+        if response.status().is_success() && is_page(&response) {
+            *response.status_mut() = StatusCode::NETWORK_AUTHENTICATION_REQUIRED;
+        }
         *self.lock() = Pause::asked_by(&response);
         Ok(response)
     }
@@ -87,6 +101,33 @@ mod tests {
             self.requests.fetch_add(1, Ordering::Relaxed);
             let answer = Response::builder().status(self.status).header(RETRY_AFTER, self.pause);
             Ok(answer.body(Bytes::new())?)
+        }
+    }
+
+    #[derive(Debug)]
+    struct Gateway(&'static str, &'static str);
+
+    #[async_trait::async_trait]
+    impl HttpClient for Gateway {
+        async fn send_bytes(&self, _: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
+            let response = Response::builder().header(CONTENT_TYPE, self.0);
+            Ok(response.body(Bytes::from_static(self.1.as_bytes()))?)
+        }
+    }
+
+    #[test]
+    fn login_page_is_not_a_success() {
+        for (kind, body, expected) in [
+            ("text/html; charset=utf-8", "\n<title>Sign in</title>", 511_u16),
+            ("text/html", "OK", 200),
+            ("application/x-protobuf", "\n<", 200),
+            ("application/json", "{}", 200),
+        ] {
+            let client = PausingClient::new(Gateway(kind, body));
+
+            let response = futures_executor::block_on(client.send_bytes(Request::default()));
+
+            assert_eq!(response.expect("a response").status().as_u16(), expected, "{body}");
         }
     }
 

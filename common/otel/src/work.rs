@@ -94,6 +94,9 @@ impl Otel {
         // enable all spans.
         let mut layers = vec![log.with_filter(filter.add_directive(off).and(is_true)).boxed()];
         layers.extend(self.layer());
+        if self.enabled() {
+            layers.push(crate::partial_success::layer());
+        }
         registry().with(layers)
     }
 

@@ -16,6 +16,7 @@ use tokio::sync::watch;
 
 use crate::exporters::{OtelError, count, duration, variable};
 use crate::failure::{Failure, Hints, Retry, THROTTLED_PAUSE};
+use crate::partial_success;
 pub use backlog::Dropped;
 use backlog::{Backlog, Trace};
 
@@ -271,7 +272,7 @@ impl<E: SpanExporter> Sender<E> {
             drop(state);
             let spans = batch.iter().flat_map(Trace::spans).cloned().collect();
             match futures_executor::block_on(self.exporter.export(spans)) {
-                Ok(()) => self.on_accepted(),
+                Ok(()) => self.on_accepted(&batch, partial_success::take_rejected()),
                 Err(error) => self.on_failed(batch, self.hints.explain(&error)),
             }
             if self.outage.is_some() {
@@ -280,10 +281,20 @@ impl<E: SpanExporter> Sender<E> {
         }
     }
 
-    fn on_accepted(&mut self) {
+    /// The collector has accepted all but `rejected` spans, which OTLP forbids sending again.
+    fn on_accepted(&mut self, batch: &[Trace], rejected: u64) {
         self.outage = None;
         let mut state = self.shared.lock();
         state.sending = 0;
+        if rejected > 0 {
+            let mut sent = Dropped::default();
+            batch.iter().for_each(|trace| sent.add(trace));
+            // The collector does not name the spans, so the count assumes the worse case.
+            let failed = rejected.min(sent.failed);
+            state.rejected.failed += failed;
+            state.rejected.other += (rejected - failed).min(sent.other);
+            state.dropped_at = Some(Instant::now());
+        }
         let had_failed = state.error.take().is_some();
         drop(state);
         if had_failed {

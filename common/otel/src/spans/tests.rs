@@ -2,6 +2,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use opentelemetry_sdk::error::{OTelSdkError, OTelSdkResult};
+use tracing_subscriber::layer::SubscriberExt;
 
 use super::*;
 use crate::{Span, SpanIds};
@@ -212,6 +213,35 @@ fn rejected_spans_are_counted_and_do_not_block_the_queue() {
 
         assert_eq!(queue.report().rejected.total(), 20, "{error}");
         assert!(queue.report().since_drop.is_some(), "{error}");
+    }
+}
+
+/// Rejects this many spans of each request, and reports that as the SDK does.
+#[derive(Debug)]
+struct PartialCollector(i64);
+
+impl SpanExporter for PartialCollector {
+    async fn export(&self, _: Vec<SpanData>) -> OTelSdkResult {
+        let subscriber = tracing_subscriber::registry().with(partial_success::layer());
+        tracing::subscriber::with_default(subscriber, || {
+            tracing::warn!(name: "HttpTraceClient.PartialSuccess", rejected_spans = self.0);
+        });
+        Ok(())
+    }
+}
+
+#[test]
+fn partial_success_counts_the_rejected_spans() {
+    for (rejected, failed, other) in [(0, 0, 0), (-1, 0, 0), (3, 3, 0), (5, 4, 1), (99, 4, 4)] {
+        let settings = Settings { batch_spans_max: 8, delay: LONG, ..QUICK };
+        let queue = SpanQueue::start(PartialCollector(rejected), Hints::default(), settings);
+        let queue = queue.expect("a thread");
+
+        bad_run(1).into_iter().chain(good_run(2)).for_each(|span| queue.push(span));
+        wait_until(|| queue.report().waiting == 0);
+
+        assert_eq!(queue.report().rejected, Dropped { failed, other }, "{rejected}");
+        assert_eq!(queue.report().since_drop.is_some(), failed > 0, "{rejected}");
     }
 }
 
