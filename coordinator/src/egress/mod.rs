@@ -110,9 +110,17 @@ impl Egress {
     }
 
     /// Builds a client for a URL that the coordinator's own configuration names. It may connect to
-    /// any address. Without a configured proxy, it obeys `HTTPS_PROXY` and the like.
+    /// any address. Without a configured proxy, it obeys `HTTPS_PROXY` and the like. The URL can
+    /// be a secret that a redirect repeats, so the client stays with its server.
     pub(crate) fn own_client(&self) -> Result<ClientBuilder, Error> {
-        self.builder(&TlsTexts::default())
+        let follow = redirect::Policy::custom(|attempt| {
+            let from = attempt.previous().last();
+            if !from.is_some_and(|from| is_same_server(from, attempt.url())) {
+                return attempt.error("a redirect to another server or to http:// is not followed");
+            }
+            redirect::Policy::default().redirect(attempt)
+        });
+        Ok(self.builder(&TlsTexts::default())?.redirect(follow))
     }
 
     fn builder(&self, tls: &TlsTexts) -> Result<ClientBuilder, Error> {
@@ -122,6 +130,8 @@ impl Egress {
             .timeout(TIMEOUT)
             .connect_timeout(TIMEOUT)
             .user_agent(USER_AGENT)
+            // After a redirect, this header would have the first URL, which can be a secret.
+            .referer(false)
             .tls_backend_preconfigured(tls);
         let Some(proxy) = self.proxy.clone() else { return Ok(builder) };
         let header = proxy.credentials.as_ref().and_then(|c| format!("Basic {c}").parse().ok());
@@ -129,6 +139,16 @@ impl Egress {
             reqwest::Proxy::custom(move |to| proxy.applies_to(to).then(|| proxy.url.clone()));
         Ok(builder.proxy(header.into_iter().fold(route, reqwest::Proxy::custom_http_auth)))
     }
+}
+
+/// Whether a redirect keeps its origin, or only changes to TLS on the same host.
+fn is_same_server(from: &Url, to: &Url) -> bool {
+    let port = |url: &Url| url.port_or_known_default();
+    from.host() == to.host()
+        && match (from.scheme(), to.scheme()) {
+            ("http", "https") => true,
+            (before, after) => before == after && port(from) == port(to),
+        }
 }
 
 impl Resolve for Egress {
@@ -317,6 +337,48 @@ mod tests {
             let _ = stream.write_all(answer.as_bytes()).await;
         });
         address
+    }
+
+    #[test]
+    fn own_client_stays_with_its_server() {
+        for (from, to, expected) in [
+            ("https://a.test/key", "https://a.test:443/key/", true),
+            ("http://a.test/key", "https://a.test/key", true),
+            ("https://a.test/key", "http://a.test/key", false),
+            ("https://a.test/key", "https://a.test:8443/key", false),
+            ("http://a.test/key", "https://b.test/key", false),
+        ] {
+            let url = |text: &str| text.parse::<Url>().expect("a URL");
+
+            assert_eq!(is_same_server(&url(from), &url(to)), expected, "{from} to {to}");
+        }
+    }
+
+    #[tokio::test]
+    async fn credentials_do_not_follow_a_redirect_to_another_server() {
+        probity_rpc::crypto::install();
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let other = listener.local_addr().expect("its address");
+        let echo = |headers: axum::http::HeaderMap| async move {
+            Vec::from_iter(headers.keys().map(|name| name.as_str())).join(" ")
+        };
+        let app = axum::Router::new().fallback(echo);
+        tokio::spawn(async move { axum::serve(listener, app).await });
+        let send = async |client: reqwest::Client| {
+            let moved = format!("HTTP/1.1 302 X\r\nlocation: http://{other}/\r\n\r\n");
+            let url = format!("http://{}/?key=hush", answer_once(moved).await);
+            authorize(client.get(url), "Bearer hush").send().await
+        };
+        let egress = Egress::from(Policy(AddressPolicy::LoopbackToo));
+        let own = egress.own_client().expect("valid settings").no_proxy().build();
+
+        let followed = send(client(egress, 1)).await.expect("a response");
+        let stopped = send(own.expect("a client")).await.expect_err("an error");
+
+        let names = followed.text().await.expect("a body");
+        assert!(names.contains("user-agent"), "{names}");
+        assert!(!names.contains("referer") && !names.contains("authorization"), "{names}");
+        assert!(cause(&stopped).contains("is not followed"), "{}", cause(&stopped));
     }
 
     #[tokio::test]
