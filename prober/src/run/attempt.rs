@@ -156,6 +156,11 @@ impl<'c> Attempt<'c> {
         Ok(secret)
     }
 
+    /// Whether the attempt has read a secret, or has used another credential.
+    pub(crate) fn has_used_secret(&self) -> bool {
+        self.uses.get().is_some() || !self.hidden.is_empty()
+    }
+
     /// Hides the credentials in `value` from the attempt's messages, if `name` is a header such as
     /// `Authorization` that carries credentials. A leading scheme, such as `Bearer`, stays visible.
     /// The credentials are hidden even if the user wrote them directly into the probe.

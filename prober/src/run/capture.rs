@@ -11,7 +11,11 @@ const VALUE_BYTES_MAX: usize = 16 * 1024;
 
 /// The values that a run has captured so far.
 #[derive(Debug, Default)]
-pub(crate) struct Captures(Vec<(String, Captured)>);
+pub(crate) struct Captures {
+    values: Vec<(String, Captured)>,
+    /// The references to the values that were captured after a secret was sent.
+    secret_references: Vec<String>,
+}
 
 /// A captured value.
 #[derive(Debug)]
@@ -41,13 +45,23 @@ impl Captures {
                 format!("the value to capture as {name:?} has more than {VALUE_BYTES_MAX} bytes"),
             ));
         }
-        self.0.retain(|(existing, _)| existing != name);
-        self.0.push((name.to_owned(), value));
+        self.values.retain(|(existing, _)| existing != name);
+        self.values.push((name.to_owned(), value));
         Ok(())
     }
 
+    /// Gives a value the limits of a secret, because it may be a session that a secret has opened.
+    pub(crate) fn mark_secret(&mut self, name: &str) {
+        self.secret_references.push(format!("$(captures.{name})"));
+    }
+
+    /// Whether a text refers to a value that has the limits of a secret.
+    pub(crate) fn names_secret(&self, text: &str) -> bool {
+        self.secret_references.iter().any(|reference| text.contains(reference.as_str()))
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.values.is_empty()
     }
 
     /// The values as HTML pages wrote them, for a search in such a page.
@@ -56,11 +70,11 @@ impl Captures {
             let value = one.in_html.as_deref().map_or_else(|| one.value.clone(), Value::from);
             (name.clone(), value.into())
         };
-        Captures(self.0.iter().map(written).collect())
+        Captures { values: self.values.iter().map(written).collect(), ..Captures::default() }
     }
 
     pub(crate) fn get(&self, name: &str) -> Option<&Value> {
-        self.0.iter().find(|(known, _)| known == name).map(|(_, one)| &one.value)
+        self.values.iter().find(|(known, _)| known == name).map(|(_, one)| &one.value)
     }
 }
 

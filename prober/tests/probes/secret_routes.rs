@@ -117,6 +117,48 @@ async fn cached_token_and_captured_value_keep_the_route_of_their_secret() {
 }
 
 #[tokio::test]
+async fn value_that_a_later_request_captures_keeps_the_route_or_returns_to_its_source() {
+    let (permitted, _) = recording(200).await;
+    let (other, _) = recording(200).await;
+    let (_dir, context) = with_allow_file(&format!("#!route {permitted} plaintext"));
+    for (source, target, reason) in [
+        (permitted, permitted, Reason::Good),
+        (permitted, other, Reason::SecretMissing),
+        (other, other, Reason::Good),
+    ] {
+        let spec = format!(
+            "http: {{requests: [{{url: 'http://{permitted}/?$(secrets.key)'}}, {{url: \
+             'http://{source}/', capture: {{t: {{jsonPath: $.access_token}}}}}}, {{url: \
+             'http://{target}/?$(captures.t)'}}]}}"
+        );
+
+        assert_reason(&probe_in(&context, &spec).await, reason);
+    }
+}
+
+#[tokio::test]
+async fn value_that_is_captured_after_a_secret_does_not_follow_a_redirect() {
+    for (query, expected) in [("$(secrets.key)", 0), ("public", 2)] {
+        let (login, _) = recording(200).await;
+        let (other, requests) = recording(200).await;
+        let moved = format!("HTTP/1.1 307 X\r\nlocation: http://{other}/\r\n\r\n");
+        let api = answer(moved).await;
+        let (_dir, context) = with_allow_file("#!route 127.0.0.1 plaintext");
+        let spec = format!(
+            "http: {{requests: [{{url: 'http://{login}/?{query}', capture: {{t: {{jsonPath: \
+             $.access_token}}}}}}, {{url: 'http://{api}/', method: POST, followRedirects: 1, \
+             headers: {{X-Visit: $(captures.t)}}, body: $(captures.t)}}]}}"
+        );
+
+        assert_reason(&probe_in(&context, &spec).await, Reason::Good);
+
+        let received = requests.lock().expect("a lock").concat();
+        assert!(received.starts_with("POST"), "{received}");
+        assert_eq!(received.matches("t0ken-123").count(), expected, "{received}");
+    }
+}
+
+#[tokio::test]
 async fn second_look_tries_each_address_with_the_route_of_its_run() {
     let count_requests = async |allow: &str| {
         let (server, requests) = recording(502).await;

@@ -48,6 +48,22 @@ impl SecretUses {
     }
 }
 
+/// A captured value, with the secrets that the requests before its own have sent.
+struct LaterCapture<'c> {
+    reference: String,
+    /// The route to the server that returns the value, if that is known.
+    source: Option<Route>,
+    secrets: BTreeSet<&'c str>,
+}
+
+impl LaterCapture<'_> {
+    /// Whether a request sends the value elsewhere than to its source, which knows it already.
+    fn is_passed_on(&self, texts: &[&str], route: &Route) -> bool {
+        self.source.as_ref() != Some(route)
+            && texts.iter().any(|text| text.contains(self.reference.as_str()))
+    }
+}
+
 struct List {
     uses: SecretUses,
     /// The settings by which the check finds each of its servers.
@@ -110,11 +126,14 @@ impl List {
 
     /// A capture can hold a session that a secret has opened, or the secret itself. So a request
     /// with a capture counts as a use of the secrets of all earlier requests that capture.
+    /// A server can also return a secret later: see [`LaterCapture`].
     fn add_http(&mut self, http: &HttpCheck) {
         self.uses.send_to_proxy(http.proxy.as_deref(), &self.lookups);
         let only = [only_step(http)];
         let steps = if http.steps.is_empty() { &only[..] } else { &http.steps };
         let mut captured = BTreeSet::new();
+        let mut sent = BTreeSet::new();
+        let mut later: Vec<LaterCapture<'_>> = Vec::new();
         for step in steps {
             let route = self.http_route(http, &step.url, Setting::of_tls(http.tls.as_deref()));
             let route = route.with(Setting::of_headers(&step.headers));
@@ -146,9 +165,20 @@ impl List {
             if texts.iter().any(|text| text.contains("$(captures.")) {
                 self.uses.send_indirectly(captured.iter().copied(), &route);
             }
-            if !step.captures.is_empty() {
-                captured.extend(secrets.into_iter().chain(exchanged));
+            for capture in later.iter().filter(|capture| capture.is_passed_on(&texts, &route)) {
+                self.uses.send_indirectly(capture.secrets.iter().copied(), &route);
             }
+            secrets.extend(exchanged);
+            let is_source_known = route.host.is_some() && step.follow_redirects == 0;
+            later.extend(step.captures.iter().map(|capture| LaterCapture {
+                reference: format!("$(captures.{})", capture.name),
+                source: is_source_known.then(|| route.clone()),
+                secrets: sent.clone(),
+            }));
+            if !step.captures.is_empty() {
+                captured.extend(secrets.iter().copied());
+            }
+            sent.extend(secrets);
         }
     }
 

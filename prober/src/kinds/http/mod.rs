@@ -208,6 +208,9 @@ async fn run_step(
             hide_captured_value(attempt, &written.as_str().into());
         }
         captures.store(&capture.name, value)?;
+        if attempt.has_used_secret() {
+            captures.mark_secret(&capture.name);
+        }
     }
     Ok(())
 }

@@ -28,9 +28,9 @@ pub(super) struct Draft {
     /// The names of the probe's own headers, as the user wrote them.
     pub(super) spellings: Vec<String>,
     pub(super) body: Bytes,
-    /// Whether the body has a secret of this host.
+    /// Whether the body has a secret of this host, or a value that was captured after one.
     secret_body: bool,
-    /// The headers that have a secret of this host.
+    /// The headers that have such a secret or value.
     secret_headers: Vec<HeaderName>,
     /// The cookies that redirects have set.
     pub(super) cookies: Cookies,
@@ -87,7 +87,7 @@ impl Draft {
             let text = attempt.fill(&h.value, Place::Header, captures, host).await?;
             attempt.hide_header(&h.name, &text);
             let mut value = header_value(&text).map_err(|_| invalid_header(&h.name))?;
-            if attempt.names_secret(&h.value) {
+            if attempt.names_secret(&h.value) || captures.names_secret(&h.value) {
                 value.set_sensitive(true);
                 secret_headers.push(name.clone());
             }
@@ -109,7 +109,8 @@ impl Draft {
             headers,
             spellings: step.headers.iter().map(|h| h.name.clone()).collect(),
             body,
-            secret_body: !step.body_secret_ref.is_empty() || texts.any(|t| attempt.names_secret(t)),
+            secret_body: !step.body_secret_ref.is_empty()
+                || texts.any(|t| attempt.names_secret(t) || captures.names_secret(t)),
             secret_headers,
             cookies: Cookies::default(),
             proxy_authorization: None,
