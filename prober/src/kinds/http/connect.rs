@@ -186,6 +186,7 @@ impl Exchange<'_> {
         key: Option<Vec<u8>>,
     ) -> Result<Answer, Error> {
         let earlier = attempt.certificates.len();
+        let at = Instant::now();
         let opened = open_connection(attempt, self.shared, endpoint, version).await?;
         attempt.phases.begin("request");
         let work = attempt.own_work.clock.clone();
@@ -200,7 +201,7 @@ impl Exchange<'_> {
         }
         let certificates = attempt.certificates[earlier..].to_vec();
         let oddities = attempt.fallback.oddities();
-        let opened = Opened { _driver: driver, work, oddities, certificates };
+        let opened = Opened { _driver: driver, work, oddities, certificates, at };
         self.return_to_pool(attempt, key, opened, done)
     }
 

@@ -30,6 +30,10 @@ static POOLED_MAX: LazyLock<usize> = LazyLock::new(|| {
 /// How long a connection is kept without use.
 const IDLE_MAX: Duration = Duration::from_micros(probity_proto::drill_mode::IDLE_US_MAX);
 
+/// How long a connection with TLS is reused. The next run follows within [`IDLE_MAX`], so a probe
+/// sees a new certificate within two minutes.
+const TLS_AGE_MAX: Duration = Duration::from_secs(60);
+
 pub(super) type Body = Full<Bytes>;
 
 /// The task that drives a connection. It ends with the failure of the connection, if it knows one.
@@ -115,6 +119,15 @@ pub(super) struct Opened {
     pub(super) oddities: Vec<crate::run::Oddity>,
     /// The most urgent certificates of the handshake.
     pub(super) certificates: Vec<probity_proto::v1::SeenCertificate>,
+    /// When the connection was opened.
+    pub(super) at: Instant,
+}
+
+impl Opened {
+    /// Whether only a new handshake shows which certificate the server has now.
+    fn needs_handshake(&self, now: Instant) -> bool {
+        !self.certificates.is_empty() && now >= self.at + TLS_AGE_MAX
+    }
 }
 
 /// Open connections of probes with `reuse`. The key contains all settings that must be equal for
@@ -140,7 +153,8 @@ impl Pool {
         let mut all = self.0.lock().ok()?;
         let of_key = all.by_key.get_mut(key)?;
         while let Some(mut kept) = of_key.pop() {
-            if !kept.sender.closed() && kept.since.elapsed() < IDLE_MAX {
+            let is_fresh = !kept.opened.needs_handshake(Instant::now());
+            if is_fresh && !kept.sender.closed() && kept.since.elapsed() < IDLE_MAX {
                 return Some(kept);
             }
         }
@@ -168,6 +182,31 @@ mod tests {
     use hyper_util::rt::TokioIo;
 
     use super::*;
+
+    #[tokio::test]
+    async fn connection_with_a_certificate_is_reused_for_a_minute() {
+        for (certificates, age_s, is_reused) in [(1, 0, true), (1, 60, false), (0, 60, true)] {
+            let (near, _far) = tokio::io::duplex(1_024);
+            let (sender, _connection) = http2::Builder::new(WorkClock::default())
+                .handshake::<_, Body>(TokioIo::new(near))
+                .await
+                .expect("a connection");
+            let opened = Opened {
+                _driver: None,
+                work: WorkClock::default(),
+                oddities: Vec::new(),
+                certificates: vec![probity_proto::v1::SeenCertificate::default(); certificates],
+                at: Instant::now() - Duration::from_secs(age_s),
+            };
+            let sender = Sender::H2(sender);
+            let pool = Pool::default();
+
+            let since = Instant::now();
+            pool.put(Vec::new(), PooledConnection { sender, opened, peer: String::new(), since });
+
+            assert_eq!(pool.take(&[]).is_some(), is_reused, "{certificates} after {age_s} s");
+        }
+    }
 
     #[tokio::test]
     async fn closed_connection_counts_as_unsent() {
