@@ -24,8 +24,8 @@ pub use editing::{FIRST_LINE, names_in, slo_policy_yaml};
 use fields::quoted;
 pub use places::Vantage;
 pub use slo_policy::{PROBERS_USUAL, for_zones as slo_policy_for_zones};
-use subject::Trust;
 pub use subject::{InvalidFields, Subject};
+use subject::{REDIRECTED, Trust};
 
 /// Fewer good runs do not show what stays the same.
 const GOOD_RUNS_MIN: usize = 3;
@@ -236,6 +236,8 @@ impl Draft {
                      FILE, or with -k to accept any certificate."
                         .to_owned(),
                 );
+            } else if samples.iter().any(|sample| subject.rejects_redirect(sample.status)) {
+                self.notes.push(REDIRECTED.to_owned());
             } else if !subject.has_scheme() && subject.parts.kind == ProbeKind::Http {
                 self.notes.push(GUESSED_HTTPS.to_owned());
             }

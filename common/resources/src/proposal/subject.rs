@@ -20,8 +20,11 @@ use crate::{Problem, SourceFile, parse};
 const BYTES_MAX: usize = 2_048;
 /// Leaves room for a number that tells equal names apart.
 const NAME_BYTES_MAX: usize = PROBE_NAME_BYTES_MAX - 6;
-/// A page that begins to redirect is not down, so each proposed probe follows this many redirects.
+/// A page that begins to redirect is not down, so a proposed probe follows this many redirects.
 const REDIRECTS: u32 = 10;
+/// The note for a probe that fails because of [`Subject::rejects_redirect`].
+pub(super) const REDIRECTED: &str = "A redirect can mean that the credential was rejected, so it \
+    is not followed. Repeat `probity add` with a valid credential and the final URL, or with -L.";
 
 /// No request goes to these ports on a guess. They belong to databases and brokers, and a printer
 /// prints whatever reaches 9100.
@@ -79,6 +82,8 @@ pub struct Subject {
     pub(super) title: String,
     /// The fields of the `spec` that the user has chosen, or null.
     pub(super) fields: Value,
+    /// Whether the target is known to deny access with 401 or 403, and not with a redirect.
+    denies_by_status: bool,
 }
 
 impl Subject {
@@ -138,6 +143,7 @@ impl Subject {
             trust: Trust::Verified,
             title: String::new(),
             fields: Value::Null,
+            denies_by_status: false,
         };
         if subject.record_type.is_none() {
             return Ok(subject);
@@ -184,7 +190,11 @@ impl Subject {
     pub(super) fn spec_lines(&self) -> Vec<String> {
         let kind = self.parts.kind;
         let mut common = self.fields.clone();
-        let own = common.as_object_mut().and_then(|all| all.remove(kind.key())).unwrap_or_default();
+        let own = common.as_object_mut().and_then(|all| all.remove(kind.key()));
+        let mut own = own.unwrap_or_default();
+        if self.stops_at_redirects() {
+            own["followRedirects"] = 0.into();
+        }
         [entries(&common), kind_lines(kind, self.trust, self.record_type.as_deref(), &own)].concat()
     }
 
@@ -199,6 +209,40 @@ impl Subject {
         };
         let check = lower::check_spec(&probe, &probe.targets[0]);
         Ok(Subject { check: check.map_err(|error| InvalidFields(error.to_string()))?, ..self })
+    }
+
+    /// A target can reject a credential with a redirect to its login page, which returns 200.
+    fn stops_at_redirects(&self) -> bool {
+        let http = &self.fields["http"];
+        let names_secret = |text: &str| text.contains("secretRef") || text.contains("$(secrets.");
+        let sent = ["auth", "headers", "body", "bodyFile", "form", "json"];
+        let has_credential = self.url.contains("$(secrets.")
+            || sent.into_iter().any(|key| names_secret(&http[key].to_string()));
+        self.parts.kind == ProbeKind::Http
+            && has_credential
+            && http["followRedirects"].is_null()
+            && !self.denies_by_status
+    }
+
+    /// Whether this status is a redirect that the probe would follow if it had no credential.
+    pub fn rejects_redirect(&self, status: u16) -> bool {
+        (300..400).contains(&status) && self.stops_at_redirects()
+    }
+
+    /// The same target without its login and its secret headers.
+    pub fn without_credential(&self) -> Option<Subject> {
+        let mut fields = self.fields.clone();
+        let http = fields.get_mut("http")?.as_object_mut()?;
+        http.remove("auth");
+        if let Some(Value::Object(headers)) = http.get_mut("headers") {
+            headers.retain(|_, value| value.as_str().is_some_and(|v| !v.contains("$(secrets.")));
+        }
+        self.with_fields(fields).ok()
+    }
+
+    /// The same target, once it has denied access with 401 or 403. It can then follow redirects.
+    pub fn denying_by_status(&self) -> Option<Subject> {
+        Subject { denies_by_status: true, ..self.clone() }.with_new_check().ok()
     }
 
     fn has_own_request(&self) -> bool {

@@ -92,6 +92,7 @@ fn write_credential(spec: &mut Value, access: &ProbeAccess, name: &str) -> Resul
     if access.secret.trim().is_empty() {
         return Err(Status::invalid_argument("enter the token or the password too"));
     }
+    stop_at_redirects(spec);
     let secret = json!({"secretRef": name});
     match (access.username.trim(), access.header.trim()) {
         ("", "") => set(spec, AUTH, Some(json!({"bearer": secret}))),
@@ -102,6 +103,19 @@ fn write_credential(spec: &mut Value, access: &ProbeAccess, name: &str) -> Resul
         _ => return Err(Status::invalid_argument("enter a user name or a header, but not both")),
     }
     Ok(())
+}
+
+/// Prepares a probe for its first credential. A target can reject that with a redirect to its login
+/// page. So the probe follows redirects only if it has accepted the target's 401 or 403 so far.
+fn stop_at_redirects(spec: &mut Value) {
+    let Some(http) = spec.get_mut("http") else { return };
+    let denies_by_status = remove_denials(&mut http.clone());
+    if !denies_by_status
+        && !has_credential(http)
+        && let Some(redirects) = http.get_mut("followRedirects")
+    {
+        *redirects = json!(0);
+    }
 }
 
 /// Removes 401 and 403 from the accepted statuses of a request, and returns whether it had one. A
@@ -215,6 +229,25 @@ mod tests {
 
             let found = strict.map(|document| document["spec"]["http"]["expect"]["status"].clone());
             assert_eq!(found, left, "{definition}");
+        }
+    }
+
+    #[test]
+    fn first_credential_ends_redirects_unless_the_target_denies_by_status() {
+        for (fields, redirects) in [
+            ("method: GET", 0),
+            ("expect: {status: [2xx, 401]}", 10),
+            ("auth: {bearer: {secretRef: old}}", 10),
+        ] {
+            let definition = format!(
+                "apiVersion: probity/v1\nkind: Probe\nmetadata: {{name: a}}\nspec:\n  \
+                 target: https://a.test/\n  http: {{followRedirects: 10, {fields}}}\n"
+            );
+
+            let written = write("shop", &definition, access(json!({"secret": "s3cret"})));
+
+            let document = parse::probe(&written.expect("a probe").definition).expect("a probe");
+            assert_eq!(document["spec"]["http"]["followRedirects"], json!(redirects), "{fields}");
         }
     }
 

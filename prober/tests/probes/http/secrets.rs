@@ -7,8 +7,10 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use probity_prober::ProbeContext;
 use probity_prober::kinds::ContextConfig;
+use probity_prober::look;
 use probity_prober::policy::AddressPolicy;
 use probity_proto::v1::Reason;
+use probity_resources::proposal::Subject;
 
 use super::{empty_answer, ok_with, spec_expecting_body, start_echo_server, start_server};
 use crate::common::*;
@@ -234,4 +236,30 @@ async fn token_server_may_want_credentials_in_the_body_and_answer_with_a_form() 
          clientId: me, clientSecret: {{secretRef: client}}}}"
     );
     assert_reason(&probe_in(&context, &spec).await, Reason::Good);
+}
+
+#[tokio::test]
+async fn new_probe_with_a_token_follows_redirects_only_if_they_cannot_hide_a_rejection() {
+    let secrets = tempfile::tempdir().expect("a directory");
+    std::fs::write(secrets.path().join("token"), "t0p").expect("a file");
+    let context = context_with(AddressPolicy::Anywhere, Some(secrets.path().to_owned()));
+    for (denial, is_good) in [("401 Unauthorized", true), ("302 Found", false)] {
+        let server = start_server(move |request| {
+            if request.starts_with("GET /page") {
+                ok_with(b"ok", "")
+            } else if request.contains("Bearer t0p") {
+                empty_answer("302 Found", "location: /page\r\n")
+            } else {
+                empty_answer(denial, "location: /page?login\r\n")
+            }
+        })
+        .await;
+        let fields = serde_json::json!({"http": {"auth": {"bearer": {"secretRef": "token"}}}});
+        let typed = Subject::parse(&format!("http://{server}/")).expect("a target");
+        let typed = typed.with_fields(fields).expect("valid fields");
+
+        let (_, samples) = look(&context, "", &typed).await;
+
+        assert_eq!(samples[0].failure.is_none(), is_good, "{denial}: {samples:?}");
+    }
 }

@@ -156,6 +156,25 @@ mod tests {
     }
 
     #[test]
+    fn probe_with_a_credential_follows_redirects_only_on_request() {
+        for (line, redirects) in [
+            ("a.test -u me:hush", 0),
+            ("a.test -H X-Api-Key:hush", 0),
+            ("a.test -F password=hush", 0),
+            ("a.test -u me:hush -L", 10),
+            ("a.test -H x-tenant:shop", 10),
+            ("b.test -x http://a.test:3128 -U me:hush", 10),
+        ] {
+            let (check, _) = added(line).expect(line);
+
+            let Some(Kind::Http(http)) = check.kind.and_then(|kind| kind.kind) else {
+                panic!("{line}")
+            };
+            assert_eq!(http.follow_redirects, redirects, "{line}");
+        }
+    }
+
+    #[test]
     fn flag_without_an_effect_is_rejected() {
         for line in [
             "a.test:1 -H a:b",
