@@ -3,7 +3,16 @@
 use probity_proto::v1::Reason;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
+use crate::common::tls::Authority;
 use crate::common::{fact, probe, serve};
+
+/// The message with which a client asks PostgreSQL for TLS.
+const SSL_REQUEST: u64 = 0x0000_0008_04d2_162f;
+
+fn postgres_error(code: &str, text: &str) -> String {
+    let fields = format!("SFATAL\0C{code}\0M{text}\0\0");
+    format!("E\0\0\0{}{fields}", char::from(fields.len() as u8 + 4))
+}
 
 #[tokio::test]
 async fn only_a_ready_service_is_good() {
@@ -34,9 +43,14 @@ async fn only_a_ready_service_is_good() {
 /// Probes a server that sends `greeting`. Returns the result, and all that the server received.
 async fn converse(scheme: &str, greeting: String) -> (probity_prober::RunResult, String) {
     let (sender, mut receiver) = tokio::sync::mpsc::unbounded_channel();
+    let is_postgres = scheme.starts_with("postgres");
     let server = serve(move |mut stream, _| {
         let (greeting, sender) = (greeting.clone(), sender.clone());
         async move {
+            if is_postgres {
+                assert_eq!(stream.read_u64().await.ok(), Some(SSL_REQUEST));
+                let _ = stream.write_all(b"N").await;
+            }
             let _ = stream.write_all(greeting.as_bytes()).await;
             let _ = stream.shutdown().await;
             let mut received = String::new();
@@ -57,10 +71,7 @@ async fn error_of_postgres_is_quoted_and_bad_if_no_client_could_connect() {
         ("28000", "no pg_hba.conf entry", true),
         ("53300", "sorry, too many clients already", false),
     ] {
-        let fields = format!("SFATAL\0C{code}\0M{text}\0\0");
-        let error = format!("E\0\0\0{}{fields}", char::from(fields.len() as u8 + 4));
-
-        let (result, _) = converse("postgres://", error).await;
+        let (result, _) = converse("postgres://", postgres_error(code, text)).await;
 
         assert_eq!(result.reason == Reason::Good, is_good, "{result:?}");
         let said = if is_good { fact(&result, "server.rejection") } else { &result.message };
@@ -84,5 +95,56 @@ async fn probe_leaves_as_a_client_of_the_protocol_does() {
         let (result, received) = converse(scheme, greeting.to_owned()).await;
 
         assert_eq!((result.reason, &*received), (Reason::Good, sent), "{result:?}");
+    }
+}
+
+/// Probes a PostgreSQL with an untrusted certificate. Without `over_tls`, its handshake fails.
+async fn probe_postgres(over_tls: Option<&str>, in_plain: &str) -> probity_prober::RunResult {
+    let acceptor = Authority::new().acceptor("other.test", &[]);
+    let responses = (over_tls.map(str::to_owned), in_plain.to_owned());
+    let server = serve(move |mut stream, _| {
+        let acceptor = acceptor.clone();
+        let (over_tls, in_plain) = responses.clone();
+        async move {
+            if stream.read_u64().await.ok() != Some(SSL_REQUEST) {
+                let _ = stream.write_all(in_plain.as_bytes()).await;
+                let _ = stream.shutdown().await;
+                let _ = tokio::io::copy(&mut stream, &mut tokio::io::sink()).await;
+                return;
+            }
+            let _ = stream.write_all(b"S").await;
+            let Some(response) = over_tls else { return };
+            let Ok(mut stream) = acceptor.accept(stream).await else { return };
+            let _ = stream.read_u64().await;
+            let _ = stream.write_all(response.as_bytes()).await;
+            let _ = stream.shutdown().await;
+            let _ = tokio::io::copy(&mut stream, &mut tokio::io::sink()).await;
+        }
+    })
+    .await;
+    probe(&format!("target: postgres://{server}\nfailOn: [any]")).await
+}
+
+#[tokio::test]
+async fn postgres_is_tried_with_tls_first_and_then_in_plain_text() {
+    let ready = "R\0\0\0\x08\0\0\0\x03";
+    let full = postgres_error("08P01", "no more connections allowed (max_client_conn)");
+    let needs_tls = postgres_error("08P01", "SSL required");
+    let starting = postgres_error("57P03", "the database system is starting up");
+    let forbids_tls = postgres_error("28000", "no pg_hba.conf entry, SSL encryption");
+    for (over_tls, in_plain, reason) in [
+        (Some(full.as_str()), needs_tls.as_str(), Reason::ExpectMismatch),
+        (Some(starting.as_str()), ready, Reason::ExpectMismatch),
+        (Some(ready), needs_tls.as_str(), Reason::Good),
+        (Some(forbids_tls.as_str()), ready, Reason::Good),
+        (Some(""), ready, Reason::Good),
+        (None, ready, Reason::Good),
+        (None, full.as_str(), Reason::ExpectMismatch),
+    ] {
+        let result = probe_postgres(over_tls, in_plain).await;
+
+        assert_eq!(result.reason, reason, "{over_tls:?}: {result:?}");
+        assert_eq!(fact(&result, "server.rejection"), "", "{over_tls:?}");
+        assert!(result.certificates.is_empty(), "{result:?}");
     }
 }

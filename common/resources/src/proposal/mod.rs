@@ -423,8 +423,7 @@ fn rejection_note(scheme: &str, said: &str) -> String {
         "postgres" | "postgresql" => format!(
             "The server rejects the probe, which counts as good, and logs an error for each run: \
              {said}. A pooler can then hide that it is full. To avoid both, name a user that may \
-             connect: {scheme}://USER@HOST/DATABASE, with ?starttls=postgres if the server demands \
-             TLS."
+             connect: {scheme}://USER@HOST/DATABASE."
         ),
         _ => format!(
             "The server ends the connection, which counts as good: {said}. To test more, add \

@@ -29,18 +29,19 @@ const UNMATCHED_CHARS: usize = 120;
 
 async fn run(attempt: &mut Attempt<'_>, check: &TcpCheck) -> Result<(), Failure> {
     let (host, port) = net::host_port(&check.address)?;
-    let stream = open(attempt, host, port, &check.starttls).await?;
+    let stream = if prefers_tls(attempt, check) {
+        match Box::pin(try_tls_first(attempt, check, host, port)).await? {
+            TlsFirst::Good => return Ok(()),
+            TlsFirst::Plain(stream) => stream,
+        }
+    } else {
+        open(attempt, host, port, &check.starttls).await?
+    };
     let default = TlsOptions::default();
     let options = check.tls.as_deref().or((!check.starttls.is_empty()).then_some(&default));
     let starts_tls_later = check.dialogue.iter().any(|s| matches!(s.step, Some(Step::StartTls(_))))
         || check.lines.iter().any(|s| s.start_tls);
-    let mut dialogue = Dialogue {
-        host,
-        options: options.unwrap_or(&default),
-        captures: Captures::default(),
-        received: Vec::new(),
-        unread: Vec::new(),
-    };
+    let mut dialogue = Dialogue::new(host, options.unwrap_or(&default));
     let mut wire = TcpConnection::Plain(stream);
     if options.is_some() && !starts_tls_later {
         wire = dialogue.secure(attempt, wire).await?;
@@ -69,6 +70,73 @@ async fn run(attempt: &mut Attempt<'_>, check: &TcpCheck) -> Result<(), Failure>
         wire = dialogue.step(attempt, wire, step).await?;
     }
     Ok(())
+}
+
+/// Whether this is a probe of PostgreSQL that says nothing about TLS. A drill's stand-in has none.
+fn prefers_tls(attempt: &Attempt<'_>, check: &TcpCheck) -> bool {
+    Service::of_pattern(&check.expect) == Some(Service::Postgres)
+        && check.tls.is_none()
+        && check.starttls.is_empty()
+        && !check.send.is_empty()
+        && attempt.detour.is_none()
+}
+
+/// What follows from asking PostgreSQL for TLS.
+enum TlsFirst {
+    /// The dialogue has succeeded over TLS.
+    Good,
+    /// The dialogue must run in plain text, on this connection.
+    Plain(TcpStream),
+}
+
+/// Acts like libpq with `sslmode=prefer`. A server that demands TLS rejects plain text before it
+/// says that it is full. If TLS does not work, a new connection uses plain text.
+async fn try_tls_first(
+    attempt: &mut Attempt<'_>,
+    check: &TcpCheck,
+    host: &str,
+    port: u16,
+) -> Result<TlsFirst, Failure> {
+    let begin = attempt.phases.mark();
+    let mut stream = open(attempt, host, port, "").await?;
+    let agreed = starttls::negotiate(attempt, &mut stream, "postgres").await;
+    match agreed.map_err(|failure| failure.reason) {
+        Ok(()) => {
+            if let Some(outcome) = greet_over_tls(attempt, check, host, stream).await {
+                return outcome.map(|()| TlsFirst::Good);
+            }
+        }
+        Err(Reason::StarttlsRefused) => return Ok(TlsFirst::Plain(stream)),
+        Err(_) => drop(stream),
+    }
+    attempt.phases.rewind(&begin);
+    open(attempt, host, port, "").await.map(TlsFirst::Plain)
+}
+
+/// Returns `None` if the server does not serve this client over TLS. The probe has not asked for
+/// TLS and sends no password, so the run neither verifies nor reports the certificate.
+async fn greet_over_tls(
+    attempt: &mut Attempt<'_>,
+    check: &TcpCheck,
+    host: &str,
+    stream: TcpStream,
+) -> Option<Result<(), Failure>> {
+    let options = TlsOptions { skip_verify: true, ..TlsOptions::default() };
+    let tls = attempt.extra_tls(host, &options, &[]).await.ok()?;
+    attempt.phases.begin("tls");
+    let wire = TcpConnection::Tls(Box::new(tls.over(stream).await.ok()?));
+    let mut dialogue = Dialogue::new(host, &options);
+    let startup = TcpStep { step: Some(Step::Send(check.send.clone())) };
+    let mut wire = dialogue.step(attempt, wire, &startup).await.ok()?;
+    let matched = dialogue.expect(attempt, &mut wire, &check.expect).await;
+    let received = dialogue.received;
+    if received.is_empty() || services::is_rejected_by_hba(&received) {
+        return None;
+    }
+    Some(match matched {
+        Ok(()) => services::conclude(attempt, Service::Postgres, &mut wire, received).await,
+        Err(failure) => Err(services::explain(Some(Service::Postgres), &received, failure)),
+    })
 }
 
 /// Runs a `tls` probe: completes a handshake, and checks the server's certificate.
@@ -107,7 +175,12 @@ struct Dialogue<'c> {
     unread: Vec<u8>,
 }
 
-impl Dialogue<'_> {
+impl<'c> Dialogue<'c> {
+    fn new(host: &'c str, options: &'c TlsOptions) -> Dialogue<'c> {
+        let captures = Captures::default();
+        Dialogue { host, options, captures, received: Vec::new(), unread: Vec::new() }
+    }
+
     async fn secure(
         &mut self,
         attempt: &mut Attempt<'_>,

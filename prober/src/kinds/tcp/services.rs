@@ -73,6 +73,11 @@ pub(super) fn explain(service: Option<Service>, received: &[u8], failure: Failur
     }
 }
 
+/// Whether `pg_hba.conf` rejects a connection. Its rules can differ for TLS and for plain text.
+pub(super) fn is_rejected_by_hba(received: &[u8]) -> bool {
+    postgres_error(received).is_some_and(|e| e.code == "28000" && e.text.contains("pg_hba.conf"))
+}
+
 async fn linger(attempt: &mut Attempt<'_>, leave: impl Future<Output = io::Result<()>>) {
     attempt.linger(leave).await;
     // How the server ends TLS from here on is not an oddity of the run.
