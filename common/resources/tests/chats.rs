@@ -149,28 +149,33 @@ fn pasted_url_loses_what_would_spoil_its_messages() {
 }
 
 #[test]
-fn only_the_answer_of_its_service_confirms_a_message() {
+fn success_confirms_a_message_unless_it_is_html_or_an_error_of_its_service() {
     use Meaning::*;
-    for (format, status, body, expected) in [
-        ("slack", 200, "ok", Confirmed),
-        ("slack-workflow", 200, r#"{"ok":false}"#, Refused),
-        ("teams", 202, "", Confirmed),
-        ("teams", 200, "Webhook message delivery failed with error: 413", Refused),
-        ("discord", 200, r#"{"id":"1"}"#, Confirmed),
-        ("discord", 204, "", Unconfirmed),
-        ("google-chat", 200, r#"{"name":"spaces/a/messages/b"}"#, Confirmed),
-        ("telegram", 200, r#"{"ok": true}"#, Confirmed),
-        ("ntfy", 200, r#"{"id":"a","message":"error"}"#, Confirmed),
-        ("pushover", 200, r#"{"status":1}"#, Confirmed),
-        ("pushover", 200, r#"{"status":1,"info":"no active devices to send to"}"#, Refused),
-        ("gotify", 200, r#"{"id":1}"#, Confirmed),
-        ("mattermost", 200, "ok", Confirmed),
-        ("matrix", 200, r#"{"event_id":"$a"}"#, Confirmed),
+    for (format, body, expected) in [
+        ("slack", "ok", Confirmed),
+        ("slack", r#"{"success":true}"#, Confirmed),
+        ("slack", "\u{feff}\n<!DOCTYPE html><title>Log in</title>", Html),
+        ("slack", "<form action=/login>", Html),
+        ("slack", r#"<?xml version="1.0"?><HTML>Log in</HTML>"#, Html),
+        ("slack", r#"<?xml version="1.0"?><ok/>"#, Confirmed),
+        ("slack-workflow", r#"{"ok":false}"#, Refused),
+        ("teams", "", Confirmed),
+        ("teams", "Webhook message delivery failed with error: 413", Refused),
+        ("discord", r#"{"id":"1","content":"the body was <html>"}"#, Confirmed),
+        ("discord", "", Confirmed),
+        ("google-chat", r#"{"name":"spaces/a/messages/b"}"#, Confirmed),
+        ("telegram", r#"{"ok": true}"#, Confirmed),
+        ("ntfy", r#"{"id":"a","message":"error"}"#, Confirmed),
+        ("pushover", r#"{"status":1}"#, Confirmed),
+        ("pushover", r#"{"status":1,"info":"no active devices to send to"}"#, Refused),
+        ("gotify", r#"{"id":1}"#, Confirmed),
+        ("mattermost", "ok", Confirmed),
+        ("matrix", r#"{"event_id":"$a"}"#, Confirmed),
     ] {
         let answers = Format::named(format).unwrap().answers.as_ref().unwrap();
 
-        assert_eq!(answers.read(status, body), expected, "{format} {body}");
-        assert_eq!(answers.read(200, "<html>Log in</html>"), Unconfirmed, "{format}");
+        assert_eq!(answers.read(body), expected, "{format} {body}");
+        assert_eq!(answers.read("<html>Log in</html>"), Html, "{format}");
         assert!(answers.is_final(400), "{format}");
         assert!(!answers.is_final(503), "{format}");
     }

@@ -8,7 +8,6 @@ use probity_proto::v1::*;
 use prost::Message;
 
 use crate::common::*;
-use crate::on_call::*;
 
 fn raise_version(world: &mut World) {
     world.apply(Op::SetClusterVersion(SetClusterVersion { version: 8 }));
@@ -82,35 +81,6 @@ fn numeric_severity_becomes_text() {
         panic!("a policy")
     };
     assert_eq!((policy.rules[0].severity, &*policy.rules[0].severity_text), (0, "page"));
-}
-
-#[test]
-fn unconfirmed_message_gets_its_field_only_with_the_new_version() {
-    let probes = vec![watched("web", "a", 3, &[])];
-    let mut on_call = OnCall::in_world(World::at_version(7), to(&["chat"]), probes);
-    on_call.break_(&["web"]);
-    on_call.run(20);
-    let world = &mut on_call.world;
-    let row = |world: &World| world.state.outbox.iter().next().expect("a row").clone();
-    let OutboxRecord { episode, receiver, revision, .. } = row(world);
-    let done = vec![EffectDone {
-        episode,
-        receiver,
-        revision,
-        delivered: true,
-        at_us: world.time_us,
-        error: "unconfirmed: a login page".to_owned(),
-        unconfirmed_response: "a login page".to_owned(),
-        ..EffectDone::default()
-    }];
-
-    world.apply(Op::EffectsDone(EffectsDone { done }));
-    let before = row(world);
-    raise_version(world);
-
-    assert_eq!(before.unconfirmed_response, "");
-    assert_eq!(before.unconfirmed(), Some("a login page"));
-    assert_eq!(row(world).unconfirmed_response, "a login page");
 }
 
 #[test]

@@ -123,7 +123,7 @@ fn removing_the_hours_sends_what_has_waited() {
 }
 
 #[test]
-fn page_does_not_wait_behind_an_unconfirmed_message() {
+fn page_does_not_wait_behind_an_unconfirmed_message_of_the_last_release() {
     let mut shop = night("page", &["hook"]);
     assert_eq!(shop.run(10), ["hook firing web"]);
     let row = shop.world.state.outbox.iter().find(|row| row.receiver == "hook").expect("a row");
@@ -133,7 +133,7 @@ fn page_does_not_wait_behind_an_unconfirmed_message() {
         revision: row.revision,
         delivered: true,
         at_us: shop.world.time_us,
-        unconfirmed_response: "a login page".to_owned(),
+        error: "unconfirmed: a login page".to_owned(),
         ..EffectDone::default()
     }];
 

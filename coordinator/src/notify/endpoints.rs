@@ -326,13 +326,9 @@ async fn read_answer(
     let status = response.status().as_u16();
     let body = http_endpoint::start_of(&mut response, http_endpoint::JSON_BYTES_MAX).await;
     let text = http_endpoint::quote(response.status(), &body);
-    let accepted = Accepted { status, ..Accepted::default() };
-    match answers.read(status, &String::from_utf8_lossy(&body)) {
-        Meaning::Confirmed => Ok(accepted),
-        Meaning::Unconfirmed => {
-            let partial_error = Some(format!("unconfirmed: {text}"));
-            Ok(Accepted { partial_error, unconfirmed_response: text, ..accepted })
-        }
+    match answers.read(&String::from_utf8_lossy(&body)) {
+        Meaning::Confirmed => Ok(Accepted { status, ..Accepted::default() }),
+        Meaning::Html => Err(Failure::web_page(status, &text)),
         // Teams reports its rate limit in the body.
         Meaning::Refused if text.contains("HTTP error 429") => {
             Err(Failure { status: 429, ..Failure::not_taken(text) })
@@ -356,6 +352,16 @@ mod tests {
             let result = read_answer(answers, http::Response::new(body).into()).await;
 
             assert_eq!(result.err().map(|failure| failure.status), Some(expected));
+        }
+    }
+
+    #[tokio::test]
+    async fn web_page_is_a_failure_that_is_never_final() {
+        let answers = Format::named("slack").unwrap().answers.as_ref().unwrap();
+        for (body, is_final) in [("<html>Log in</html>", false), (r#"{"ok": false}"#, true)] {
+            let result = read_answer(answers, http::Response::new(body).into()).await;
+
+            assert_eq!(result.expect_err(body).is_final_for(answers), is_final, "{body}");
         }
     }
 }

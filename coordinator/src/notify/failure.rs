@@ -3,6 +3,10 @@
 use std::time::Duration;
 
 use probity_error::Error;
+use probity_resources::chat::Answers;
+
+/// The `code` of a failure in which a web page has responded in place of a chat.
+const WEB_PAGE: &str = "WebPage";
 
 /// What is known about a message whose delivery failed.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -34,6 +38,17 @@ impl Failure {
     /// A failure before the message was sent.
     pub(super) fn not_taken(failure: impl Into<Failure>) -> Failure {
         Failure { fate: Fate::NotTaken, ..failure.into() }
+    }
+
+    /// A chat's URL has returned HTML with a status of 2xx. `quote` describes the response.
+    pub(super) fn web_page(status: u16, quote: &str) -> Failure {
+        let text = format!("a web page responded instead of the chat: {quote}");
+        Failure { status, code: WEB_PAGE.to_owned(), ..text.into() }
+    }
+
+    /// Whether a chat's error lasts until a user acts. A gateway's page can end at any time.
+    pub(super) fn is_final_for(&self, chat: &Answers) -> bool {
+        self.code != WEB_PAGE && chat.is_final(self.status)
     }
 }
 

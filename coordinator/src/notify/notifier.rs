@@ -223,8 +223,6 @@ impl Notifier {
         // A receiver's error response can contain its secrets. So every error is redacted here,
         // before it reaches the log and the state.
         let error = hidden.text(error);
-        let unconfirmed = sent.iter().map(|accepted| accepted.unconfirmed_response.as_str());
-        let unconfirmed_response = hidden.text(unconfirmed.collect::<String>());
         let is_final = sent.as_ref().is_err_and(|failure| kind.is_final(failure));
         let outcome = |(row, episode): (&OutboxRecord, &EpisodeRecord)| {
             let is_final = is_final && (kind.answers().is_none() || retries::is_lasting(row));
@@ -257,7 +255,6 @@ impl Notifier {
                 given_up: is_final || (partly || sent.is_err()) && next_at_us.is_none(),
                 status: status.into(),
                 error: error.clone(),
-                unconfirmed_response: unconfirmed_response.clone(),
                 at_us,
                 next_at_us: next_at_us.unwrap_or(0),
             }
@@ -341,7 +338,6 @@ impl Notifier {
             accepted: done.delivered,
             status: done.status,
             error: done.error,
-            unconfirmed_response: done.unconfirmed_response,
             duration_us: begun_at.elapsed().as_micros() as u64,
         })
     }
@@ -366,8 +362,6 @@ fn log_outcome(done: &[EffectDone]) {
             given_up,
             "could not deliver a notification"
         );
-    } else if !first.unconfirmed_response.is_empty() {
-        tracing::warn!(receiver, episode, alerts, error, "a chat did not confirm a notification");
     } else if !error.is_empty() {
         tracing::warn!(
             receiver,

@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use probity_coordinator_node::Node;
-use probity_proto::last_release::sentences;
 use probity_proto::v1::receiver_spec::Receiver;
 use probity_proto::v1::{MemberRecord, OutboxRecord, ReceiverSpec, SentLate};
 use probity_rpc::client::{cause, channel};
@@ -88,10 +87,7 @@ pub(super) async fn ask(
     }
     let unfinished =
         if reply.unfinished { Some(reply.settled.into_iter().collect()) } else { None };
-    let remark = reply.error.unwrap_or_default();
-    let unconfirmed = sentences::unconfirmed_response(&reply.unconfirmed_response, &remark);
-    let unconfirmed_response = unconfirmed.map(with_sender).unwrap_or_default();
-    Ok(Accepted { status, partial_error: error, unconfirmed_response, unfinished })
+    Ok(Accepted { status, partial_error: error, unfinished })
 }
 
 async fn call(
@@ -156,7 +152,6 @@ pub(crate) async fn serve(
             accepted: true,
             status: accepted.status.into(),
             error: accepted.partial_error.map(|error| hidden.text(error)),
-            unconfirmed_response: hidden.text(accepted.unconfirmed_response),
             unfinished: accepted.unfinished.is_some(),
             settled: accepted.unfinished.into_iter().flatten().collect(),
             ..RelayReply::default()

@@ -90,7 +90,6 @@ impl MailServer {
         let mut accepted = Accepted {
             status: 250,
             partial_error: (!text.is_empty()).then(|| text.clone()),
-            unconfirmed_response: String::new(),
             unfinished: deferred.is_some().then(|| settled | &now_settled),
         };
         if is_any_accepted {

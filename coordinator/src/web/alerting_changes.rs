@@ -7,7 +7,6 @@ use probity_api::{
     ReceiverRemoval, ReceiverTest, SilenceEnd,
 };
 use probity_proto::ResourceKind;
-use probity_proto::last_release::sentences;
 use probity_rpc::client::request_id;
 use probity_rpc::v1::operator_server::Operator;
 use probity_rpc::v1::*;
@@ -160,20 +159,16 @@ impl Change for ReceiverTest {
     async fn make(self, on: &Shared, by: Author) -> Result<Changed, Status> {
         let ReceiverTest { namespace, name } = self;
         let asked = TestReceiverRequest { request_id: request_id(), namespace, name: name.clone() };
-        let TestReceiverReply { accepted, error, unconfirmed_response, .. } =
+        let TestReceiverReply { accepted, error, .. } =
             on_leader!(on.test_receiver(asked, by)).await?;
         if accepted && error.is_empty() {
             let message =
                 format!("The test message was delivered to {name}. Check that it has arrived.");
             return Ok(Changed { message: Some(message), ..Changed::default() });
         }
-        let (how, error) = match sentences::unconfirmed_response(&unconfirmed_response, &error) {
-            Some(answer) => ("did not confirm", answer),
-            None if accepted => ("only partly accepted", error.as_str()),
-            None => ("did not accept", error.as_str()),
-        };
+        let how = if accepted { "only partly accepted" } else { "did not accept" };
         let warning =
-            format!("{name} {how} the test message: {}", probity_proto::text::printable(error));
+            format!("{name} {how} the test message: {}", probity_proto::text::printable(&error));
         Ok(Changed { warning: Some(warning), ..Changed::default() })
     }
 }

@@ -3,23 +3,16 @@
 use crate::v1::*;
 use crate::verdict_line::VerdictLine;
 
-/// Returns the response of a chat that has not confirmed a message. `field` is empty in the
-/// records and replies of 0.7.0.
-pub fn unconfirmed_response<'a>(field: &'a str, error: &'a str) -> Option<&'a str> {
-    if field.is_empty() { error.strip_prefix("unconfirmed: ") } else { Some(field) }
+/// Whether `error` says that a chat has taken a message without its usual confirmation. Only 0.7.0
+/// writes this, and counts the message as accepted.
+pub fn is_unconfirmed(error: &str) -> bool {
+    error.starts_with("unconfirmed: ")
 }
 
 impl OutboxRecord {
-    /// The response of a chat that has taken the message without its usual confirmation.
-    pub fn unconfirmed(&self) -> Option<&str> {
-        unconfirmed_response(&self.unconfirmed_response, &self.last_error)
-    }
-}
-
-impl ReceiverAnswer {
-    /// The response of a chat that has taken the message without its usual confirmation.
-    pub fn unconfirmed(&self) -> Option<&str> {
-        unconfirmed_response(&self.unconfirmed_response, &self.error)
+    /// Whether 0.7.0 has sent the message to a chat that did not confirm it.
+    pub fn is_unconfirmed(&self) -> bool {
+        is_unconfirmed(&self.last_error)
     }
 }
 

@@ -2,7 +2,6 @@
 
 use std::process::ExitCode;
 
-use probity_proto::last_release::sentences;
 use probity_rpc::v1::TestReceiverRequest;
 use serde_json::json;
 
@@ -17,23 +16,14 @@ pub(crate) async fn test(api: &mut Api, name: String, format: Format) -> Outcome
         TestReceiverRequest { request_id: request_id(), namespace: api.namespace.clone(), name };
     let reply = api.call(async |mut c| c.test_receiver(request.clone()).await).await?;
     let took = reply.duration_us as f64 / 1e6;
-    let unconfirmed = sentences::unconfirmed_response(&reply.unconfirmed_response, &reply.error);
     let value = json!({
         "accepted": reply.accepted,
-        "unconfirmed": unconfirmed.is_some(),
         "status": (reply.status != 0).then_some(reply.status),
         "seconds": took,
         "error": (!reply.error.is_empty()).then_some(&reply.error),
     });
     print_result(format, &value, || {
         let (name, took) = (&request.name, seconds(took));
-        if let Some(answer) = unconfirmed {
-            return vec![
-                format!("warning: the test notification to {name} is unconfirmed: {answer}"),
-                "unexpected response for this service: check that the notification arrived"
-                    .to_owned(),
-            ];
-        }
         let mut lines = match reply.accepted {
             true => vec![format!(
                 "delivered the test notification to {name} in {took} (status {})",

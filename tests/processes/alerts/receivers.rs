@@ -437,13 +437,18 @@ fn undelivered_notifications_are_listed_until_the_receiver_accepts_them() {
 }
 
 #[test]
-fn refused_page_follows_a_new_secret_and_its_missing_confirmation_is_shown() {
+fn refused_page_follows_a_new_secret_and_is_retried_behind_a_login_page() {
     let dir = tempfile::tempdir().expect("a directory");
-    let chat =
-        Recorder::listen("127.0.0.1:0", None, |request| match request.path.contains("old") {
-            true => Response::new(400, r#"{"ok": false}"#),
-            false => Response::new(200, "Please log in"),
-        });
+    let has_login = std::sync::Arc::new(std::sync::atomic::AtomicBool::new(true));
+    let order = std::sync::atomic::Ordering::SeqCst;
+    let gateway = has_login.clone();
+    let chat = Recorder::listen("127.0.0.1:0", None, move |request| {
+        match (request.path.contains("old"), gateway.load(order)) {
+            (true, _) => Response::new(400, r#"{"ok": false}"#),
+            (false, true) => Response::new(200, "<html>Please log in</html>"),
+            (false, false) => Response::new(200, "queued"),
+        }
+    });
     let url = |bot: &str| format!("http://{}/{bot}/sendMessage?chat_id=1", chat.address);
     let cluster = start_with_secrets(dir.path(), &[("url", url("old"))]);
     let _prober = cluster.prober("e1", "labels: {zone: eu}");
@@ -456,10 +461,14 @@ fn refused_page_follows_a_new_secret_and_its_missing_confirmation_is_shown() {
 
     std::fs::write(dir.path().join("secrets/url"), url("new")).expect("written");
 
-    cluster.client.wait_json("the warning", &["status"], |status| {
-        status["notifications"]["undelivered"] == 0
-            && status["unconfirmedReceivers"].to_string().contains("Please log in")
+    cluster.client.wait_json("the login page", &["get", "undelivered"], |list| {
+        let status = &list["items"][0]["status"];
+        status.to_string().contains("Please log in") && status["givenUp"] != true
     });
     let said = cluster.client.run(&["receiver", "test", "chat"]);
-    assert!(said.out.contains("is unconfirmed"), "{said:?}");
+    assert!(said.code == 1 && said.out.contains("a web page responded"), "{said:?}");
+    has_login.store(false, order);
+    cluster
+        .client
+        .wait_json("the retry", &["status"], |status| status["notifications"]["undelivered"] == 0);
 }

@@ -4,7 +4,7 @@
 //! limits of its service, which the comment above it names.
 
 use super::answers::Answers;
-use super::answers::Sign::{self, Body, Has, Is, Says, Status};
+use super::answers::Sign::{self, Has, Is, Says};
 
 /// A service that gets alerts.
 #[derive(Debug, PartialEq, Eq)]
@@ -70,12 +70,8 @@ const HAS_PATH: &[&str] = &["^[^/]*/[^?]"];
 /// A wrong message, a wrong key, a missing right, a deleted channel, or too long a message.
 const FINAL: &[u16] = &[400, 401, 403, 404, 410, 413];
 
-const fn answers(
-    confirmed: &'static [Sign],
-    refused: &'static [Sign],
-    final_statuses: &'static [u16],
-) -> Option<Answers> {
-    Some(Answers { confirmed, refused, final_statuses })
+const fn answers(refused: &'static [Sign], final_statuses: &'static [u16]) -> Option<Answers> {
+    Some(Answers { refused, final_statuses })
 }
 
 const fn json(messages_per_minute: u32, text_chars_max: usize, body: &'static str) -> Request {
@@ -184,7 +180,7 @@ pub static FORMATS: [Format; 13] = [
         complete: HAS_PATH,
         via: Via::Webhook(json(10, 2_500, SLACK_WORKFLOW)),
         dropped: &[],
-        answers: answers(&[Is("ok", "true")], &[Is("ok", "false")], FINAL),
+        answers: answers(&[Is("ok", "false")], FINAL),
     },
     Format {
         name: "slack",
@@ -194,7 +190,7 @@ pub static FORMATS: [Format; 13] = [
         complete: HAS_PATH,
         via: Via::Slack,
         dropped: &[],
-        answers: answers(&[Body("ok")], &[Is("ok", "false")], FINAL),
+        answers: answers(&[Is("ok", "false")], FINAL),
     },
     Format {
         name: "teams",
@@ -207,11 +203,7 @@ pub static FORMATS: [Format; 13] = [
         complete: HAS_PATH,
         via: Via::Teams,
         dropped: &[],
-        answers: answers(
-            &[Status(202), Body("1")],
-            &[Says("delivery failed"), Says("returned HTTP error")],
-            &[400, 413],
-        ),
+        answers: answers(&[Says("delivery failed"), Says("returned HTTP error")], &[400, 413]),
     },
     Format {
         name: "discord",
@@ -221,7 +213,7 @@ pub static FORMATS: [Format; 13] = [
         complete: &["/webhooks/[^/]+/[^/?]"],
         via: Via::Webhook(json(30, 1_500, DISCORD)),
         dropped: &["wait"],
-        answers: answers(&[Has("id")], &[], FINAL),
+        answers: answers(&[], FINAL),
     },
     Format {
         name: "google-chat",
@@ -231,7 +223,7 @@ pub static FORMATS: [Format; 13] = [
         complete: HAS_PATH,
         via: Via::Webhook(json(60, 3_000, GOOGLE_CHAT)),
         dropped: &[],
-        answers: answers(&[Has("name")], &[Has("error")], FINAL),
+        answers: answers(&[Has("error")], FINAL),
     },
     Format {
         name: "telegram",
@@ -241,7 +233,7 @@ pub static FORMATS: [Format; 13] = [
         complete: &[r"/bot[^/]+/(?i:sendMessage)\?", "[?&]chat_id=[^&]"],
         via: Via::Webhook(json(20, 2_200, TELEGRAM)),
         dropped: &["entities"],
-        answers: answers(&[Is("ok", "true")], &[Is("ok", "false")], FINAL),
+        answers: answers(&[Is("ok", "false")], FINAL),
     },
     Format {
         name: "ntfy",
@@ -255,7 +247,7 @@ pub static FORMATS: [Format; 13] = [
             ..json(12, 800, NTFY)
         }),
         dropped: &["message", "m", "title", "t"],
-        answers: answers(&[Has("id")], &[Has("error")], FINAL),
+        answers: answers(&[Has("error")], FINAL),
     },
     Format {
         name: "pushover",
@@ -267,7 +259,6 @@ pub static FORMATS: [Format; 13] = [
         dropped: &[],
         // 429 means that the quota of the month is used up.
         answers: answers(
-            &[Is("status", "1")],
             &[Is("status", "0"), Says("no active devices")],
             &[400, 401, 403, 404, 410, 413, 429],
         ),
@@ -280,7 +271,7 @@ pub static FORMATS: [Format; 13] = [
         complete: &[r"/message\?", "[?&]token=[^&]"],
         via: Via::Webhook(json(30, 4_000, GOTIFY)),
         dropped: &[],
-        answers: answers(&[Has("id")], &[Has("error")], FINAL),
+        answers: answers(&[Has("error")], FINAL),
     },
     Format {
         name: "mattermost",
@@ -290,7 +281,7 @@ pub static FORMATS: [Format; 13] = [
         complete: &["/hooks/[^/?]"],
         via: Via::Webhook(json(60, 4_000, MATTERMOST)),
         dropped: &[],
-        answers: answers(&[Body("ok")], &[], FINAL),
+        answers: answers(&[], FINAL),
     },
     Format {
         name: "matrix",
@@ -300,7 +291,7 @@ pub static FORMATS: [Format; 13] = [
         complete: &[r"/rooms/(!|%21)[^/]+/send/m\.room\.message/?\?", "[?&]access_token=[^&]"],
         via: Via::Webhook(Request { call: Call::PutWithId, ..json(12, 4_000, MATRIX) }),
         dropped: &[],
-        answers: answers(&[Has("event_id")], &[Has("errcode")], FINAL),
+        answers: answers(&[Has("errcode")], FINAL),
     },
     Format {
         name: "pagerduty",

@@ -43,7 +43,7 @@ impl BrokenReceivers {
         if is_listed(state, row) {
             rows.undelivered += 1;
             rows.error.get_or_insert_with(|| row.last_error.clone());
-        } else if row.next_attempt_at_us != 0 && row.unconfirmed().is_none() {
+        } else if row.next_attempt_at_us != 0 && !row.is_unconfirmed() {
             rows.partial_error.get_or_insert_with(|| row.last_error.clone());
         }
     }
@@ -77,21 +77,6 @@ impl BrokenReceivers {
             ))
         };
         let visible = self.suspects.iter().filter(|((namespace, _), _)| scope.may_read(namespace));
-        visible.filter_map(line).collect()
-    }
-
-    /// Names the chats that have not confirmed their last message. Call this after `lines`.
-    pub(crate) fn unconfirmed(&self, state: &State, scope: &Scope) -> Vec<String> {
-        let line = |(namespace, name): &(String, String)| {
-            state.resources.get(&resource_key(ResourceKind::Receiver.name(), namespace, name))?;
-            let answer = self.answers.get(namespace, name)?.unconfirmed.as_ref()?;
-            Some(format!(
-                "the last message to receiver {namespace}/{name} is unconfirmed: {answer}; check \
-                 its URL, then `{}`",
-                suggested::test_receiver(name, namespace)
-            ))
-        };
-        let visible = self.suspects.keys().filter(|(namespace, _)| scope.may_read(namespace));
         visible.filter_map(line).collect()
     }
 

@@ -68,7 +68,6 @@ pub(crate) struct Overview {
     alert_sum: AlertSum,
     unlisted: FirstLines,
     receivers: BrokenReceivers,
-    unconfirmed: Vec<String>,
 }
 
 impl Overview {
@@ -88,7 +87,6 @@ impl Overview {
             alert_sum: AlertSum::default(),
             unlisted: FirstLines::default(),
             receivers: BrokenReceivers::default(),
-            unconfirmed: Vec::new(),
         }
     }
 
@@ -157,7 +155,6 @@ impl Overview {
         for line in self.receivers.lines(state, &self.scope) {
             self.unlisted.add(|| line);
         }
-        self.unconfirmed = self.receivers.unconfirmed(state, &self.scope);
     }
 
     pub(crate) fn delivery(&mut self, state: &State, r: &OutboxRecord) {
@@ -381,7 +378,6 @@ pub(crate) fn combine(head: Head, overview: Overview, seen: Seen, survey: Survey
         notifications: wire::NotificationCounts { undelivered: o.receivers.count_undelivered() },
         faults: wire::FaultCounts { active: o.faults },
         runs: runs(total),
-        unconfirmed_receivers: o.unconfirmed.into_iter().take(LISTED_MAX).collect(),
         span_exports: [status.span_exports, o.span_exports].concat(),
         zone_gaps: survey.zone_gaps.into_iter().take(LISTED_MAX).collect(),
         unnotified_probes: survey.unnotified,

@@ -39,7 +39,7 @@ use probity_proto::v1::{
 
 use crate::refusal::refused;
 pub use crate::state::alert_source::{AlertSource, HasSource, shown_state};
-use crate::state::{Rule, State, resource_key};
+use crate::state::{State, resource_key};
 use crate::table::path_key;
 use conditions::renewals;
 use muting::{after_maintenance, outlasting};
@@ -136,10 +136,7 @@ pub(crate) fn record_test(
         let text = format!("receiver {} does not exist in namespace {}", op.name, op.namespace);
         return Err(refused(RefusalCode::NotFound, text));
     }
-    if let Some(mut answer) = op.answer.clone() {
-        if !state.follows(Rule::TypedFacts) {
-            answer.unconfirmed_response.clear();
-        }
+    if let Some(answer) = op.answer.clone() {
         state.receiver_tests.put(ReceiverTestRecord {
             namespace: op.namespace.clone(),
             receiver: op.name.clone(),

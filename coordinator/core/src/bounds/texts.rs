@@ -23,8 +23,8 @@ pub(super) fn texts(op: &mut Op) -> Vec<&mut String> {
         Op::FaultReports(op) => {
             op.reports.iter_mut().flat_map(|r| &mut r.report).flat_map(report_texts).collect()
         }
-        Op::EffectsDone(op) => op.done.iter_mut().flat_map(of_delivery).collect(),
-        Op::TestReceiver(op) => op.answer.iter_mut().flat_map(of_test).collect(),
+        Op::EffectsDone(op) => op.done.iter_mut().map(|done| &mut done.error).collect(),
+        Op::TestReceiver(op) => op.answer.iter_mut().map(|answer| &mut answer.error).collect(),
         Op::PutMember(PutMember { member }) | Op::AddMember(AddMember { member }) => {
             member.iter_mut().flat_map(member_texts).collect()
         }
@@ -83,14 +83,6 @@ pub(super) fn texts(op: &mut Op) -> Vec<&mut String> {
 
 fn report_texts(report: &mut FaultReport) -> impl Iterator<Item = &mut String> {
     report.helper_end.iter_mut().map(|end| &mut end.last_lines).chain([&mut report.detail])
-}
-
-fn of_delivery(done: &mut EffectDone) -> [&mut String; 2] {
-    [&mut done.error, &mut done.unconfirmed_response]
-}
-
-fn of_test(answer: &mut ReceiverAnswer) -> [&mut String; 2] {
-    [&mut answer.error, &mut answer.unconfirmed_response]
 }
 
 /// Whether `op` has text fields that may be cut, such as a reason or an error message. [`texts`]

@@ -140,12 +140,7 @@ pub(crate) fn on_effects_done(state: &mut State, done: &[EffectDone]) {
                 state.receiver_tests.put(ReceiverTestRecord {
                     namespace: row.namespace.clone(),
                     receiver: row.receiver.clone(),
-                    answer: Some(ReceiverAnswer {
-                        at_us: now,
-                        status: effect.status,
-                        error,
-                        ..ReceiverAnswer::default()
-                    }),
+                    answer: Some(ReceiverAnswer { at_us: now, status: effect.status, error }),
                 });
             }
             let drill = state.drills.get_mut(&path_key([&row.namespace, &notice.probe]));

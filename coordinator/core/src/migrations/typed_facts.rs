@@ -9,14 +9,6 @@ use crate::state::State;
 
 pub(super) fn fill(state: &mut State) {
     state.game_days.rewrite(|day| day.measured.iter_mut().for_each(sentences::type_line));
-    state.outbox.rewrite(|row| {
-        row.unconfirmed_response = row.unconfirmed().unwrap_or_default().to_owned();
-    });
-    state.receiver_tests.rewrite(|test| {
-        if let Some(answer) = &mut test.answer {
-            answer.unconfirmed_response = answer.unconfirmed().unwrap_or_default().to_owned();
-        }
-    });
     observations::migrate_all(state, type_trouble);
 }
 

@@ -94,12 +94,7 @@ fn each_gap_names_where_the_path_ends() {
     let (namespace, alert, duration_us) = ("default".to_owned(), "web/rule0".into(), HOUR as u64);
     let silence =
         AddSilence { namespace: namespace.clone(), alert, duration_us, ..Default::default() };
-    let answer = Some(ReceiverAnswer {
-        at_us: START,
-        status: 500,
-        error: "500".to_owned(),
-        ..Default::default()
-    });
+    let answer = Some(ReceiverAnswer { at_us: START, status: 500, error: "500".to_owned() });
     let test = TestReceiver { namespace, name: "pager".to_owned(), answer };
     for (op, gap) in [
         (Op::AddSilence(silence), DrillGap::Held),

@@ -133,12 +133,7 @@ fn real_failure_tells_those_whom_the_drill_names_at_its_time() {
 fn broken_pager_is_a_gap_beside_a_working_chat() {
     let mut bench = Bench::new(vec![site("web", any_vote)]);
     route(&mut bench, "shop", 0);
-    let answer = Some(ReceiverAnswer {
-        at_us: START,
-        status: 400,
-        error: "400".to_owned(),
-        ..Default::default()
-    });
+    let answer = Some(ReceiverAnswer { at_us: START, status: 400, error: "400".to_owned() });
     bench.world.apply(Op::TestReceiver(TestReceiver {
         namespace: "default".into(),
         name: "pager".into(),

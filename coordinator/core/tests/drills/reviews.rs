@@ -224,12 +224,7 @@ fn cause(cluster: &mut Cluster, failure: &str) {
     match failure {
         "failing receiver" => {
             let error = "HTTP 500".to_owned();
-            let answer = Some(ReceiverAnswer {
-                at_us: world.time_us,
-                status: 500,
-                error,
-                ..Default::default()
-            });
+            let answer = Some(ReceiverAnswer { at_us: world.time_us, status: 500, error });
             let test = TestReceiver { namespace, name: "pager".to_owned(), answer };
             world.apply(command::Op::TestReceiver(test));
         }

@@ -32,8 +32,7 @@ impl OperatorService {
         // Store the answer. `status` and `alert explain` use it until the receiver changes.
         let (at_us, status) = (self.node.now_us(), reply.status);
         let error = reply.error.clone();
-        let unconfirmed_response = reply.unconfirmed_response.clone();
-        let answer = Some(ReceiverAnswer { at_us, status, error, unconfirmed_response });
+        let answer = Some(ReceiverAnswer { at_us, status, error });
         let op = Op::TestReceiver(TestReceiver { answer, ..begin });
         let _ = self.node.propose(Node::command(op)).await;
         if reply.accepted {

@@ -205,11 +205,8 @@ impl Message {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Accepted {
     pub(crate) status: u16,
-    /// The error, if some replicas or recipients did not get the message, or if a chat did not
-    /// confirm it.
+    /// The error, if some replicas or recipients did not get the message.
     pub(crate) partial_error: Option<String>,
-    /// The response of a chat that did not confirm the message. Otherwise it is empty.
-    pub(crate) unconfirmed_response: String,
     /// Set if a recipient has deferred the message: the recipients that need no further attempt.
     pub(crate) unfinished: Option<BTreeSet<String>>,
 }

@@ -55,7 +55,7 @@ impl Kind for SlackReceiver {
     }
 
     fn is_final(&self, failure: &Failure) -> bool {
-        self.answers().is_some_and(|answers| answers.is_final(failure.status))
+        self.answers().is_some_and(|answers| failure.is_final_for(answers))
     }
 
     fn answers(&self) -> Option<&'static Answers> {

@@ -36,7 +36,7 @@ impl Kind for TeamsReceiver {
 
     /// A workflow that is switched off or suspended also answers 400.
     fn is_final(&self, failure: &Failure) -> bool {
-        self.answers().is_some_and(|answers| answers.is_final(failure.status))
+        self.answers().is_some_and(|answers| failure.is_final_for(answers))
             && failure.code != "WorkflowTriggerIsNotEnabled"
     }
 

@@ -60,8 +60,7 @@ impl Kind for WebhookReceiver {
 
     /// In Standard Webhooks, 410 asks the sender to stop. Other codes can mean anything.
     fn is_final(&self, failure: &Failure) -> bool {
-        failure.status == 410
-            || self.answers().is_some_and(|answers| answers.is_final(failure.status))
+        failure.status == 410 || self.answers().is_some_and(|answers| failure.is_final_for(answers))
     }
 
     fn text_chars_max(&self) -> usize {

@@ -61,9 +61,6 @@ pub struct Status {
     /// One sentence for each setting that the members should share, but do not.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub differing_settings: Vec<String>,
-    /// One sentence for each chat that has not confirmed its last message. At most 20.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub unconfirmed_receivers: Vec<String>,
     /// Sentences about stored resources that differ from the files of `up`, or have left them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub differing_files: Vec<String>,

@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use probity_proto::ResourceKind;
+use probity_proto::last_release::sentences;
 use probity_proto::suggested;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
@@ -37,15 +38,12 @@ pub struct Answer {
     pub status: u32,
     /// Why the notification was not delivered. It is empty if the receiver accepted it.
     pub error: String,
-    /// What a chat has answered instead of its confirmation. Such a message counts as accepted.
-    pub unconfirmed: Option<String>,
 }
 
 impl Answer {
-    fn new(at_us: i64, status: u32, error: &str, unconfirmed: Option<&str>) -> Answer {
-        let error = if unconfirmed.is_some() { "" } else { error };
-        let unconfirmed = unconfirmed.map(str::to_owned);
-        Answer { at_us, status, error: error.to_owned(), unconfirmed }
+    fn new(at_us: i64, status: u32, error: &str) -> Answer {
+        let error = if sentences::is_unconfirmed(error) { "" } else { error };
+        Answer { at_us, status, error: error.to_owned() }
     }
 }
 
@@ -72,7 +70,7 @@ impl Answers {
         // A delivery also has an error if only some replicas of an Alertmanager accepted it.
         let failed = row.attempts > 0 || row.delivered_revision == 0;
         let error = if failed { &row.last_error } else { "" };
-        let answer = Answer::new(row.attempted_at_us, row.last_status, error, row.unconfirmed());
+        let answer = Answer::new(row.attempted_at_us, row.last_status, error);
         self.keep_newest(path_key([&row.namespace, &row.receiver]), answer);
     }
 
@@ -81,8 +79,8 @@ impl Answers {
     pub fn add_test(&mut self, test: &ReceiverTestRecord) {
         if let Some(answer) = &test.answer {
             let key = path_key([&test.namespace, &test.receiver]);
-            let ReceiverAnswer { at_us, status, error, .. } = answer;
-            self.keep_newest(key, Answer::new(*at_us, *status, error, answer.unconfirmed()));
+            let ReceiverAnswer { at_us, status, error } = answer;
+            self.keep_newest(key, Answer::new(*at_us, *status, error));
         }
     }
 

@@ -75,7 +75,7 @@ fn takes(state: &State, episode: &EpisodeRecord, receiver: &str) -> bool {
             row.attempts > 0 && row.next_attempt_at_us - row.attempted_at_us > MINUTE_US;
         row.delivered_revision == 0
             && (row.given_up || undelivered::has_failed_often(row) || is_paused)
-            || undelivered::is_unconfirmed(row)
+            || row.is_unconfirmed()
     };
     routes::audience(state, &episode.namespace, receiver).is_some()
         && !state.outbox.get(&pair_key(&episode.id, receiver)).is_some_and(fails)

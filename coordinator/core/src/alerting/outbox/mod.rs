@@ -148,7 +148,7 @@ pub(crate) fn is_heard(state: &State, episode: &str) -> bool {
 
 fn is_accepted_or_promising(row: &OutboxRecord) -> bool {
     let is_promising = !row.suppressed && !row.given_up && !undelivered::has_failed_often(row);
-    (row.delivered_revision != 0 || is_promising) && !undelivered::is_unconfirmed(row)
+    (row.delivered_revision != 0 || is_promising) && !row.is_unconfirmed()
 }
 
 /// Queues the notification that an episode has ended for one receiver.
@@ -241,7 +241,6 @@ fn understands(state: &State, row: &OutboxRecord, notice: Notice) -> bool {
 /// Updates the outbox after the leader has tried to deliver notifications. `done` holds the result
 /// of each attempt.
 pub(crate) fn on_effects_done(state: &mut State, done: &[EffectDone]) {
-    let has_typed_facts = state.follows(Rule::TypedFacts);
     // Found when it is first needed: most deliveries are of alerts that are not acknowledged.
     let unhandled = OnceCell::new();
     for effect in done {
@@ -259,9 +258,6 @@ pub(crate) fn on_effects_done(state: &mut State, done: &[EffectDone]) {
         row.attempted_at_us = effect.at_us;
         row.next_attempt_at_us = effect.next_at_us;
         row.last_error = effect.error.clone();
-        if has_typed_facts {
-            row.unconfirmed_response.clone_from(&effect.unconfirmed_response);
-        }
         undelivered::on_answer(row, effect);
         if effect.delivered {
             row.attempts = 0;

@@ -117,12 +117,6 @@ pub(crate) fn replace_earlier(state: &mut State, key: &str) {
     if let Some(new) = state.outbox.get_mut(key) {
         new.undelivered_since_us = oldest.undelivered_since_us;
         new.last_error.clone_from(&oldest.last_error);
-        new.unconfirmed_response.clone_from(&oldest.unconfirmed_response);
         new.replaced = replaced.iter().map(|row| row.replaced + 1).sum();
     }
-}
-
-/// Whether a chat has taken the message without its usual answer, so that nobody may have seen it.
-pub(crate) fn is_unconfirmed(row: &OutboxRecord) -> bool {
-    row.unconfirmed().is_some()
 }
