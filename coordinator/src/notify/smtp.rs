@@ -59,8 +59,7 @@ pub(super) enum Proof {
 #[derive(Default)]
 struct Recipients {
     is_any_accepted: bool,
-    /// The recipients that need no further attempt, because the server accepted them or refused
-    /// them for good.
+    /// The accepted recipients. A retry names the others again, so that its error has them all.
     settled: BTreeSet<String>,
     /// The first refusal that may end, such as greylisting.
     deferred: Option<Failure>,
@@ -149,9 +148,7 @@ impl MailServer {
                 continue;
             };
             let failure = failure(error);
-            if is_final_in_smtp(&failure) {
-                recipients.settled.insert(to.to_string());
-            } else {
+            if !is_final_in_smtp(&failure) {
                 recipients.deferred.get_or_insert_with(|| failure.clone());
             }
             recipients.refused.push(Failure { text: format!("{to}: {}", failure.text), ..failure });
@@ -303,7 +300,9 @@ mod tests {
             ca: String::new(),
             login: Some(("me".to_owned(), Proof::Password(String::new()))),
             from: "me@example.com".parse().expect("an address"),
-            to: ["a@example.com", "b@example.com"].map(|to| to.parse().expect("valid")).into(),
+            to: ["a@example.com", "b@example.com", "c@example.com"]
+                .map(|to| to.parse().expect("valid"))
+                .into(),
         };
         tokio::spawn(async move {
             let (mut stream, _) = listener.accept().await.expect("a connection");
@@ -364,9 +363,19 @@ mod tests {
     #[tokio::test]
     async fn only_a_deferred_recipient_is_left_for_the_next_attempt() {
         let grey = send_with(&[("RCPT TO:<b", "451 4.7.1 later")]).await.expect("accepted");
-        assert_eq!(grey.unfinished, Some(["a@example.com".to_owned()].into()));
+        let others = ["a@example.com", "c@example.com"].map(str::to_owned);
+        assert_eq!(grey.unfinished, Some(others.into()));
         let gone = send_with(&[("RCPT TO:<b", "550 5.1.1 unknown")]).await.expect("accepted");
         assert_eq!(gone.unfinished, None);
+    }
+
+    #[tokio::test]
+    async fn rejected_recipient_is_not_forgotten_while_another_is_deferred() {
+        let answers = &[("RCPT TO:<b", "550 5.1.1 unknown"), ("RCPT TO:<c", "451 4.7.1 later")];
+
+        let accepted = send_with(answers).await.expect("accepted");
+
+        assert_eq!(accepted.unfinished, Some(["a@example.com".to_owned()].into()));
     }
 
     #[tokio::test]

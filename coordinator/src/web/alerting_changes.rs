@@ -104,9 +104,15 @@ async fn add_receiver(
     by: Author,
 ) -> Result<Changed, Status> {
     let asked = AddReceiverRequest { request_id: request_id(), ..asked };
-    let AddReceiverReply { name, steps } = on_leader!(on.add_receiver(asked, by)).await?;
+    let AddReceiverReply { name, steps, test_error } =
+        on_leader!(on.add_receiver(asked, by)).await?;
     let mut answer = Changed { name: Some(name.clone()), notes: steps, ..Changed::default() };
-    if answer.notes.is_empty() {
+    if !test_error.is_empty() {
+        answer.warning = Some(format!(
+            "Added {name} and its route, but the test message did not reach all recipients: {}",
+            probity_proto::text::printable(&test_error)
+        ));
+    } else if answer.notes.is_empty() {
         answer.message = Some(format!(
             "Added {name} and its route. A test message was delivered: check that you see it."
         ));

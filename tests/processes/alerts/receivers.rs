@@ -316,6 +316,14 @@ fn mail_goes_to_the_recipients_that_the_server_accepts() {
     assert_eq!(mails.len(), 1, "{mails:?}");
     assert_eq!(mails[0].to, ["b@example.com"]);
     assert!(mails[0].body.contains("TEST of receiver one"), "{}", mails[0].body);
+
+    let _prober = cluster.prober("e1", "labels: {zone: eu}");
+    cluster.client.apply(dir.path(), &outage(free_ports(1)[0], "one"));
+    cluster.client.wait_json("the rejected recipient of a page", &["status"], |status| {
+        status.to_string().contains("all recipients of its last mail: gone@example.com")
+    });
+    let undelivered = cluster.client.json(&["get", "undelivered"]).expect("a list");
+    assert_eq!(undelivered["items"].as_array().map(Vec::len), Some(0), "nothing is sent again");
 }
 
 /// Runs the example of docs/how-to/receivers.md that verifies a signature. Returns `None` without

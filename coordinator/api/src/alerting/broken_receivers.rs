@@ -8,6 +8,8 @@ use probity_core::alerting::undelivered::is_listed;
 use probity_core::{State, resource_key};
 use probity_proto::ResourceKind;
 use probity_proto::suggested;
+use probity_proto::v1::receiver_spec::Receiver;
+use probity_proto::v1::resource::Spec;
 use probity_proto::v1::{MemberRecord, OutboxRecord, Resource};
 
 use crate::read::scope::Scope;
@@ -20,6 +22,8 @@ struct Rows {
     error: Option<String>,
     /// The error of a notification that only some replicas have accepted.
     partial_error: Option<String>,
+    /// The time and the error of the latest delivery that ended without all of its recipients.
+    incomplete: Option<(i64, String)>,
 }
 
 #[derive(Debug, Default)]
@@ -45,6 +49,9 @@ impl BrokenReceivers {
             rows.error.get_or_insert_with(|| row.last_error.clone());
         } else if row.next_attempt_at_us != 0 && !row.is_unconfirmed() {
             rows.partial_error.get_or_insert_with(|| row.last_error.clone());
+        } else if row.attempts == 0 {
+            let own = (row.attempted_at_us, row.last_error.clone());
+            rows.incomplete = rows.incomplete.take().max(Some(own));
         }
     }
 
@@ -98,6 +105,12 @@ impl BrokenReceivers {
             let what = if is_test { "test" } else { "notification" };
             return Some(format!("did not accept its last {what}: {error}"));
         }
+        if let Some((at_us, error)) = &rows.incomplete
+            && is_mail(receiver)
+            && known.last.as_ref().is_some_and(|last| last.at_us == *at_us)
+        {
+            return Some(format!("did not reach all recipients of its last mail: {error}"));
+        }
         let error_of = |member: &MemberRecord| {
             let mut all = member.unusable_receivers.iter();
             let own = all.find(|u| (&u.namespace, &u.receiver) == (namespace, name))?;
@@ -110,4 +123,9 @@ impl BrokenReceivers {
         let error = rows.partial_error.as_ref()?;
         Some(format!("is notified, but not all of its replicas: {error}"))
     }
+}
+
+fn is_mail(receiver: &Resource) -> bool {
+    let Some(Spec::Receiver(spec)) = &receiver.spec else { return false };
+    matches!(spec.receiver, Some(Receiver::Email(_)))
 }

@@ -71,10 +71,11 @@ impl OperatorService {
             }
             return Err(refusal);
         }
+        let mut test_error = String::new();
         if steps.is_empty() {
-            self.keep_if_it_works(admitted, key, chat.as_ref()).await?;
+            test_error = self.keep_if_it_works(admitted, key, chat.as_ref()).await?;
         }
-        Ok(AddReceiverReply { name, steps })
+        Ok(AddReceiverReply { name, steps, test_error })
     }
 
     async fn plan_chat(&self, asked: &AddReceiverRequest) -> Result<NewReceiver, Status> {
@@ -125,12 +126,13 @@ impl OperatorService {
         run_blocking(move || receivers.into_iter().find(has_url).map(|found| found.name)).await
     }
 
+    /// Returns the error of the recipients that did not get an accepted test.
     async fn keep_if_it_works(
         &self,
         admitted: Admitted,
         ResourceKey { namespace, name, .. }: ResourceKey,
         chat: Option<&Chat>,
-    ) -> Result<(), Status> {
+    ) -> Result<String, Status> {
         let removal = RemovalRequest {
             request_id: request_id(),
             namespace: namespace.clone(),
@@ -139,7 +141,7 @@ impl OperatorService {
         };
         let test = TestReceiverRequest { request_id: request_id(), namespace, name };
         let (error, status) = match self.test(request_of(admitted.clone(), test)).await {
-            Ok(reply) if reply.accepted => return Ok(()),
+            Ok(reply) if reply.accepted => return Ok(reply.error),
             Ok(reply) => (reply.error, reply.status),
             Err(status) => (status.message().to_owned(), 0),
         };
