@@ -149,6 +149,42 @@ fn revocation_covers_a_name_or_a_serial_number() {
     assert!(audit.contains(&("revoke".to_owned(), "Certificate/edge-1".to_owned())), "{audit:?}");
 }
 
+fn revoked_ids(world: &World) -> Vec<&str> {
+    let revoked = world.state.tokens.iter().filter(|token| token.revoked_at_us != 0);
+    revoked.map(|token| token.id.as_str()).collect()
+}
+
+#[test]
+fn revoked_name_loses_its_tokens_of_each_kind_but_not_a_later_one() {
+    let mut world = World::new();
+    create(&mut world, "t-1", TokenUse::Enrol, HOUR);
+    create(&mut world, "t-2", TokenUse::Read, HOUR);
+    create(&mut world, "t-3", TokenUse::Annotate, HOUR);
+    create(&mut world, "t-4", TokenUse::Login, HOUR);
+    revoke(&mut world, "e2");
+    assert_eq!(revoked_ids(&world), [""; 0], "after the revocation of another name");
+
+    revoke(&mut world, "e1");
+    create(&mut world, "t-5", TokenUse::Enrol, HOUR);
+
+    assert_eq!(revoked_ids(&world), ["t-1", "t-2", "t-3", "t-4"]);
+    assert!(enrol(&mut world, "t-5", 7, 1).is_ok());
+}
+
+#[test]
+fn upgrade_revokes_the_tokens_that_a_revoked_name_has_kept() {
+    let mut world = World::at_version(7);
+    create(&mut world, "t-1", TokenUse::Read, HOUR);
+    revoke(&mut world, "e1");
+    world.time_us += S;
+    create(&mut world, "t-2", TokenUse::Read, HOUR);
+    assert_eq!(revoked_ids(&world), [""; 0], "as in 0.7.0");
+
+    world.apply(Op::SetClusterVersion(SetClusterVersion { version: 8 }));
+
+    assert_eq!(revoked_ids(&world), ["t-1"]);
+}
+
 /// A certificate can be revoked while its renewal is admitted but not yet committed, or right after
 /// the commit. In both cases, the renewal must not survive.
 #[test]

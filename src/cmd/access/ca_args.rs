@@ -44,7 +44,7 @@ pub(crate) enum CaCommand {
             issuer.crt"
     )]
     Sign(CaSignArgs),
-    /// Revoke a certificate, a token, or all certificates of one prober, coordinator or user
+    /// Revoke a certificate, a token, or all credentials of one prober, coordinator or user
     #[command(
         after_help = "Examples:\n  probity ca revoke edge-3 --reason 'stolen'\n  probity ca revoke \
             5f0c2a...\n  probity ca revoke t-1a2b3c4d"

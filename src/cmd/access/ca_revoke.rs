@@ -1,7 +1,7 @@
 //! The command `ca revoke`: ends the access of a name, a certificate, a token or an invitation.
 //!
 //! The command sends only the id of a pasted token, so that the secret stays on this host. After
-//! the revocation, it warns about an unknown name and about access that remains.
+//! the revocation, it warns about an unknown name, and about the certificates of a used token.
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -51,12 +51,14 @@ pub(crate) async fn revoke(api: &mut Api, args: CaRevokeArgs) -> Outcome {
             print_out!("certificate {what} is revoked, and all certificates that it issued")
         }
         _ => {
+            // This read fails if the caller has revoked their own name.
+            if let Ok(Ok(stored)) = timeout(READ_TIMEOUT, list::<Token>(api, Kind::Token)).await {
+                check_name(api, &what, &stored).await?;
+            }
             print_out!(
-                "all existing certificates of {what:?} are revoked, and its login tokens; {}",
+                "all existing certificates and tokens of {what:?} are revoked; {}",
                 describe_recovery(&reply)
             );
-            // These reads fail if the caller has revoked their own name.
-            let _ = timeout(READ_TIMEOUT, warn_about_name(api, &what)).await;
         }
     }
     Ok(ExitCode::SUCCESS)
@@ -133,17 +135,20 @@ async fn warn_about_token(api: &mut Api, id: &str) {
     }
 }
 
-/// Warns if a revoked name still has valid tokens, or is probably mistyped.
-async fn warn_about_name(api: &mut Api, name: &str) -> Result<(), Fail> {
-    let stored = list::<Token>(api, Kind::Token).await?;
+/// Warns if a revoked name is probably mistyped. Fails if the name still has a valid token, which
+/// only a server of 0.7.0 allows.
+async fn check_name(api: &mut Api, name: &str, stored: &[Object<Token>]) -> Result<(), Fail> {
     // The holder of an invitation is a zone.
     let is_own = |token: &Token| token.holder == name && token.invitation.is_none();
     let own = Vec::from_iter(stored.iter().filter(|token| is_own(&token.status)));
-    for token in own.iter().filter(|token| outlives_its_name(&token.status)) {
+    if let Some(token) = own.iter().find(|token| outlives_its_name(&token.status)) {
         let id = &token.metadata.name;
-        print_err!("warning: a token of {name:?} stays valid: `probity ca revoke {id}` revokes it");
+        return Err(Fail::no(format!(
+            "the server has revoked {name:?}, but not its token {id}: run `probity ca revoke \
+             {id}`, and repeat this command"
+        )));
     }
-    if own.is_empty() && !is_known(api, name).await? {
+    if own.is_empty() && matches!(timeout(READ_TIMEOUT, is_known(api, name)).await, Ok(Ok(false))) {
         print_err!(
             "warning: the cluster knows no token, prober, coordinator or user {name:?}, and has \
              revoked it as a name: check the spelling (`probity get tokens` lists the ids)"

@@ -135,7 +135,7 @@ fn revocation_warns_about_unknown_names_and_remaining_access() {
     for (what, warning) in [
         ("oto", "check the spelling"),
         ("t-00000000", "check the spelling"),
-        ("wall", wall.id.as_str()),
+        ("wall", ""),
         (used.id.as_str(), "`probity ca revoke otto`"),
         ("otto", ""),
     ] {
@@ -145,6 +145,7 @@ fn revocation_warns_about_unknown_names_and_remaining_access() {
         assert!(said.err.contains(warning), "{what}: {said:?}");
         assert_eq!(said.err.is_empty(), warning.is_empty(), "{what}: {said:?}");
     }
+    assert!(is_revoked(&up, &wall), "the token of a revoked name");
     assert!(succeed(&admin, &["get", "revocations"]).contains("oto"));
     succeed(&admin, &["ca", "revoke", "admin"]);
 }

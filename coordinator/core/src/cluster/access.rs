@@ -15,7 +15,7 @@ use probity_proto::v1::*;
 use super::invitations;
 use super::tokens::{self, InvalidToken};
 use crate::refusal::refused;
-use crate::state::{State, audit, log_gap};
+use crate::state::{Rule, State, audit, log_gap};
 
 /// Maximum number of stored tokens, of all kinds together. The limit is high because each new host
 /// needs its own token to join.
@@ -249,7 +249,7 @@ fn is_serial(what: &str) -> bool {
     what.len() >= 16 && what.bytes().all(|b| b.is_ascii_digit() || (b'a'..=b'f').contains(&b))
 }
 
-/// Revokes a token by its id, a certificate by its serial number, or all certificates of a name.
+/// Revokes a token by its id, a certificate by its serial number, or all credentials of a name.
 /// Returns which of the three it was.
 pub(crate) fn revoke(
     state: &mut State,
@@ -314,7 +314,17 @@ pub(crate) fn revoke(
         &before,
         &op.reason,
     );
+    if kind == "name" && state.follows(Rule::NameEndsTokens) {
+        revoke_tokens_of_name(state, command, op);
+    }
     Ok(kind)
+}
+
+fn revoke_tokens_of_name(state: &mut State, command: &Command, op: &Revoke) {
+    for id in tokens::remaining_of_name(state, &op.what) {
+        tokens::revoke(state, &id);
+        audit::record(state, command, "revoke", &format!("Token/{id}"), "", &op.reason);
+    }
 }
 
 /// The latest date that the clocks have shown, which a certificate may therefore have.

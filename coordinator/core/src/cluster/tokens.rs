@@ -48,6 +48,22 @@ pub fn paired<'s>(state: &'s State, id: &str) -> Option<&'s TokenRecord> {
     state.tokens.get(&paired_id(id)).filter(|other| other.hash == token.hash)
 }
 
+/// Whether a token is not revoked, although its name was revoked after its creation. A used
+/// enrolment token has become a certificate, and the name of an invitation is a zone.
+pub(crate) fn outlives_its_name(state: &State, token: &TokenRecord) -> bool {
+    let revocation = state.revocations.get(&format!("name/{}", token.name));
+    revocation.is_some_and(|revocation| token.created_at_us <= revocation.at_us)
+        && token.revoked_at_us == 0
+        && token.used_at_us == 0
+        && token.invitation.is_none()
+}
+
+/// The ids of the tokens that the revocation of `name` still has to end.
+pub fn remaining_of_name(state: &State, name: &str) -> Vec<String> {
+    let own = state.tokens.iter().filter(|token| token.name == name);
+    own.filter(|token| outlives_its_name(state, token)).map(|token| token.id.clone()).collect()
+}
+
 /// Revokes a token, and its paired token.
 pub(crate) fn revoke(state: &mut State, id: &str) {
     let now = state.now();

@@ -130,6 +130,7 @@ pub(crate) fn complete(state: &mut State, before: u32) {
     if gained.contains(&8) {
         former_words::replace(state);
         typed_facts::fill(state);
+        revocations::end_tokens_of_names(state);
     }
     revocations::complete(state);
 }

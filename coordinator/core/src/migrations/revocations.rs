@@ -32,6 +32,14 @@ pub(super) fn complete(state: &mut State) {
     redact_errors(state);
 }
 
+/// Up to 0.7.0, the revocation of a name left its read, annotation and enrolment tokens valid.
+pub(super) fn end_tokens_of_names(state: &mut State) {
+    let remaining = state.tokens.iter().filter(|token| tokens::outlives_its_name(state, token));
+    for id in Vec::from_iter(remaining.map(|token| token.id.clone())) {
+        revoke(state, &id, "its name was revoked");
+    }
+}
+
 /// Revokes the token or the certificate that a revoked name stands for.
 fn complete_misread(state: &mut State, misread: RevocationRecord) {
     let subject = misread.subject.to_ascii_lowercase();

@@ -82,4 +82,7 @@ rules! {
     /// Facts that were only in sentences have fields of their own. Until then,
     /// `probity_proto::last_release` reads the sentences.
     TypedFacts = 8;
+    /// The revocation of a name also revokes its tokens. Until then, the leader proposes a
+    /// revocation for each of them.
+    NameEndsTokens = 8;
 }

@@ -477,6 +477,8 @@ impl Access for AccessService {
         let applied = node.propose(admitted.command(&request_id, Op::Revoke(op.clone()))).await?;
         if matches!(applied.name.as_str(), "token" | invitations::WITH_PROBERS) {
             revoked_tokens::revoke_paired(node, &admitted, op).await?;
+        } else if applied.name == "name" {
+            revoked_tokens::revoke_of_name(node, &admitted, op).await?;
         }
         let reply = if applied.name == "name" { of_name } else { RevokeReply::default() };
         Ok(Response::new(RevokeReply { kind: applied.name, ..reply }))

@@ -33,6 +33,20 @@ pub(super) async fn revoke_paired(
     Ok(())
 }
 
+/// Revokes the tokens of a revoked name. From command version 8 on, the revocation of the name has
+/// already done so.
+pub(super) async fn revoke_of_name(
+    node: &Node,
+    admitted: &Admitted,
+    Revoke { what: name, reason, .. }: Revoke,
+) -> Result<(), ProposeError> {
+    for id in node.query(move |state, _| tokens::remaining_of_name(state, &name)).await? {
+        let op = Revoke { what: id, kind: String::new(), reason: reason.clone() };
+        node.propose(admitted.command("", Op::Revoke(op))).await?;
+    }
+    Ok(())
+}
+
 /// Returns the request without secrets. Fails if it names an unknown token, or several tokens.
 pub(super) async fn replace_pasted(
     node: &Node,
