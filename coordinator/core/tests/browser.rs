@@ -2,7 +2,7 @@
 
 use probity_core::bounds::TRIAL_RUNS_MAX;
 use probity_core::fleet::trials;
-use probity_core::{news, resource_key};
+use probity_core::{maintenance, news, resource_key};
 use probity_proto::check::TRIAL_CAPABILITY;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::command_result::Result as Answer;
@@ -116,4 +116,69 @@ fn news_without_an_incident_has_an_end() {
         world.apply(item(number, length));
         assert_eq!(news::of_namespace(&world.state, "default")[0].current_until_us, end);
     }
+}
+
+/// Adds the probes `web` and `db`, and pauses `names` for an hour, as `probity pause` does.
+fn pause(world: &mut World, names: &[&str]) -> Resource {
+    world.put(vec![probe("web", S), probe("db", S)]);
+    let spec = MaintenanceSpec {
+        names: names.iter().map(|name| (*name).to_owned()).collect(),
+        duration_us: HOUR as u64,
+        pause_probing: true,
+        ..MaintenanceSpec::default()
+    };
+    let pause = resource("Maintenance", "pause-1", Spec::Maintenance(spec));
+    let apply = ApplyResources { put: vec![pause.clone()], ..ApplyResources::default() };
+    world.command(Command {
+        browser_edit: Some(Box::default()),
+        op: Some(Op::ApplyResources(apply)),
+        ..Command::default()
+    });
+    assert!(is_paused(world), "{names:?}");
+    pause
+}
+
+fn is_paused(world: &World) -> bool {
+    maintenance::pause_of(&world.state, "default", "web").is_some()
+}
+
+#[test]
+fn pause_of_one_probe_survives_an_edit_and_ends_with_the_probe() {
+    let mut world = World::new();
+    pause(&mut world, &["web"]);
+    world.put(vec![probe("web", 2 * S)]);
+    world.delete("Probe", "db");
+    assert!(is_paused(&world));
+
+    world.delete("Probe", "web");
+
+    assert_eq!(maintenance::all_running(&world.state).count(), 0);
+}
+
+#[test]
+fn pause_of_several_probes_or_from_a_file_outlives_a_probe() {
+    let (mut several, mut from_file) = (World::new(), World::new());
+    pause(&mut several, &["web", "db"]);
+    let file = pause(&mut from_file, &["web"]);
+    from_file.put(vec![file]);
+
+    for world in [&mut several, &mut from_file] {
+        world.delete("Probe", "web");
+        world.put(vec![probe("web", S)]);
+
+        assert!(is_paused(world));
+    }
+}
+
+#[test]
+fn new_probe_ends_the_pause_that_the_last_release_has_left() {
+    let mut world = World::at_version(7);
+    pause(&mut world, &["web"]);
+    world.delete("Probe", "web");
+    assert_eq!(maintenance::all_running(&world.state).count(), 1, "as in 0.7.0");
+    world.apply(Op::SetClusterVersion(SetClusterVersion { version: 8 }));
+
+    world.put(vec![probe("web", S)]);
+
+    assert!(!is_paused(&world));
 }

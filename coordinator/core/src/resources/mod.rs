@@ -10,6 +10,7 @@ mod difference;
 pub mod discovery;
 pub(crate) mod objective_sync;
 mod past_windows;
+mod pauses;
 pub(crate) mod quotients;
 pub(crate) mod windows;
 
@@ -86,6 +87,7 @@ pub(crate) fn apply(
         discovery::follow_resource(state, namespace, probe);
         check_sync::sync(state, &fleet, namespace, probe);
     }
+    pauses::on_resources_changed(state, &changes);
     slo_alerts::on_changed(state, &objectives, op.purge);
     alerting::on_resources_changed(state, &changed);
     crate::gameday::launch::on_resources_changed(state, &changed, &command.actor);

@@ -402,6 +402,11 @@ pub(crate) fn on_deleted(state: &mut State, old: &Resource) {
     }
 }
 
+/// Ends the single window of a maintenance, whether it is running or planned.
+pub(super) fn cancel(state: &mut State, namespace: &str, name: &str) {
+    plan(state, namespace, name, Vec::new(), true);
+}
+
 /// Ends the running window of a maintenance because a person asks for it.
 pub(crate) fn end_now(
     state: &mut State,

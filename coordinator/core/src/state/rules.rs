@@ -79,6 +79,8 @@ rules! {
     /// result.
     Reach = 7;
 
+    /// The pause of one probe ends with that probe.
+    PauseEndsWithProbe = 8;
     /// Facts that were only in sentences have fields of their own. Until then,
     /// `probity_proto::last_release` reads the sentences.
     TypedFacts = 8;
