@@ -411,6 +411,29 @@ fn discovery_that_never_finds_a_target_or_keeps_failing_opens_a_ticket() {
 }
 
 #[test]
+fn skipped_target_opens_a_ticket_from_version_8_on() {
+    let mut world = World::at_version(7);
+    world.join("p0", "a");
+    world.put(vec![discovering("tills", 100)]);
+    world.apply(Op::DiscoverTargets(DiscoverTargets {
+        namespace: "default".to_owned(),
+        probe: "tills".to_owned(),
+        generation: 1,
+        targets: vec![target(1)],
+        error: String::new(),
+        note: "b:2: cannot build the key".to_owned(),
+    }));
+    assert_eq!(blind_ticket_after(&mut world, 6), None, "as in 0.7.0");
+
+    world.apply(Op::SetClusterVersion(SetClusterVersion { version: 8 }));
+
+    let ticket = blind_ticket_after(&mut world, 6).expect("a ticket");
+    assert!(ticket.contains("(tills: b:2: cannot build the key)"), "{ticket}");
+    found(&mut world, [1, 2]);
+    assert_eq!(blind_ticket_after(&mut world, 1), None);
+}
+
+#[test]
 fn accepted_empty_set_is_not_blind_and_the_ticket_ends_with_the_discovery() {
     let mut world = world();
     found(&mut world, [1]);

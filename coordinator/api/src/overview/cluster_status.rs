@@ -139,6 +139,9 @@ impl Overview {
                 let error = &d.error;
                 format!("discovery of {namespace}/{probe} fails, {from} targets are kept: {error}")
             });
+        } else if !d.note.is_empty() {
+            self.failing
+                .add(|| format!("discovery of {namespace}/{probe} skips targets: {}", d.note));
         }
         if d.held_since_us != 0 {
             self.held.add(|| {
@@ -353,7 +356,7 @@ pub(crate) fn combine(head: Head, overview: Overview, seen: Seen, survey: Survey
     found.first(seen.blocked, "checks cannot run");
     let missing = survey.zone_gaps.iter().filter(|gap| gap.counts);
     found.some(missing, "gaps in zones: see `probity zones -A`", |gap| gap.message.clone());
-    found.first(o.failing, "discoveries fail");
+    found.first(o.failing, "discoveries fail or skip targets");
     found.first(o.held, "probes have targets that are held");
     found.first(o.alerts, "alerts fire");
     let broken = seen.broken - seen.first_broken.len();

@@ -87,4 +87,6 @@ rules! {
     /// The revocation of a name also revokes its tokens. Until then, the leader proposes a
     /// revocation for each of them.
     NameEndsTokens = 8;
+    /// A discovery that skips a target joins the ticket for blind checks.
+    SkippedTargets = 8;
 }

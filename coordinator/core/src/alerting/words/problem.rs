@@ -373,7 +373,7 @@ fn blind_cause(blind: &BlindCheckRecord) -> String {
         BlindCause::Missed => format!("runs are missed: {}", blind.reason().label()),
         BlindCause::Unreported => "reports are late or missing".to_owned(),
         BlindCause::Source => "the source of an SLO gives no data".to_owned(),
-        BlindCause::Discovery => "discovery fails or finds nothing".to_owned(),
+        BlindCause::Discovery => "discovery fails, skips targets or finds nothing".to_owned(),
     }
 }
 

@@ -1,4 +1,4 @@
-//! Finds the probes whose discovery fails, or has never found a target (rule R17).
+//! Finds the probes whose discovery fails, skips a target, or has never found a target (rule R17).
 //!
 //! A target that Probity does not know has no check that could be blind. So the probe itself joins
 //! the ticket for blind checks.
@@ -9,7 +9,7 @@ use probity_proto::v1::*;
 use crate::alerting::built_in::blind;
 use crate::checks::recency;
 use crate::maintenance;
-use crate::state::State;
+use crate::state::{Rule, State};
 use crate::table::Record;
 
 /// The watch time until people are told. A new service is often deployed together with its probe.
@@ -53,6 +53,8 @@ fn lack(state: &State, record: &DiscoveryRecord) -> Option<String> {
         &record.error
     } else if record.changed_at_us == 0 {
         "no target was ever found"
+    } else if !record.note.is_empty() && state.follows(Rule::SkippedTargets) {
+        record.note.as_str()
     } else {
         return None;
     };
