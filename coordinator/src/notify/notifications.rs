@@ -83,10 +83,21 @@ pub(super) fn firing(message: &Notification) -> SentLate {
 pub(super) fn delivery(
     state: &State,
     row: OutboxRecord,
+    episode: EpisodeRecord,
+    links: &LinkConfig,
+) -> Option<Delivery> {
+    let (_, spec) = destination(state, &row)?;
+    delivery_to(state, spec, row, episode, links)
+}
+
+fn delivery_to(
+    state: &State,
+    spec: &ReceiverSpec,
+    row: OutboxRecord,
     mut episode: EpisodeRecord,
     links: &LinkConfig,
 ) -> Option<Delivery> {
-    let (receiver, spec) = destination(state, &row)?;
+    let receiver = spec.receiver.as_ref()?;
     let habits = kind(receiver).habits();
     // For people, a burn alert ends with its outage.
     if (row.resolved || row.resolve_follows) && episode.resolved_at_us == 0 {
@@ -138,9 +149,11 @@ fn successor<'a>(
     sent.filter(|other| other.number > episode.number).max_by_key(|other| other.number)
 }
 
-/// Builds a notification that is marked as a test. It has the severity `page`.
+/// Builds a notification that is marked as a test. It has the severity `page`. `draft` is a
+/// receiver that is not stored yet.
 pub(super) fn test(
     state: &State,
+    draft: Option<&ReceiverSpec>,
     row: OutboxRecord,
     links: &LinkConfig,
     now_us: i64,
@@ -172,7 +185,8 @@ pub(super) fn test(
         cluster_id: state.meta().cluster_id.clone(),
         ..EpisodeRecord::default()
     };
-    let lead = delivery(state, row, episode, links)?;
+    let spec = draft.or_else(|| destination(state, &row).map(|(_, spec)| spec))?;
+    let lead = delivery_to(state, spec, row, episode, links)?;
     let first = Part { name: String::new(), lead, others: Vec::new() };
     Some(Notification { first, more: Vec::new() })
 }

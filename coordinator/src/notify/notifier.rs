@@ -301,10 +301,12 @@ impl Notifier {
     }
 
     /// Sends a test notification, and returns the answer of the receiver. `id` identifies the test.
+    /// `draft` is a receiver that is not stored yet.
     pub(crate) async fn test(
         &self,
         node: &Node,
         key: ResourceKey,
+        draft: Option<ReceiverSpec>,
         id: &str,
     ) -> Result<TestReceiverReply, Status> {
         let now_us = node.now_us();
@@ -324,8 +326,9 @@ impl Notifier {
             )));
         };
         let (links, name) = (self.links.clone(), receiver_of(&row));
-        let look =
-            move |state: &State, _: &Live<'_>| notifications::test(state, row, &links, now_us);
+        let look = move |state: &State, _: &Live<'_>| {
+            notifications::test(state, draft.as_ref(), row, &links, now_us)
+        };
         let delivery = node.query(look).await.map_err(Status::from)?;
         let delivery = delivery.ok_or_else(|| Status::not_found("the receiver was deleted"))?;
         self.count_trial(node, &delivery).await;

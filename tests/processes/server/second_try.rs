@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use probity_test_support::Recorder;
+use probity_test_support::{Recorder, Response};
 use serde_json::{Value, json};
 
 use super::one_command::run_beside;
@@ -19,6 +19,39 @@ fn post(up: &Up, route: &str, mut body: Value) -> String {
     body["namespace"] = json!("default");
     let options = ["-H", "Content-Type: application/json", "-d", &body.to_string()];
     request(up, &format!("/api/v1/{route}"), &options)
+}
+
+#[test]
+fn receiver_that_the_form_rejects_gets_only_the_test_and_leaves_nothing() {
+    if crate::harness::skip_without("curl") {
+        return;
+    }
+    let up = Up::new();
+    let broken = || Recorder::answering(|_| Response::new(500, ""));
+    let (site, wrong, hook) = (broken(), broken(), Recorder::start());
+    let url = |server: &Recorder| format!("http://{}/hook", server.address);
+    let has_alert = |body: &Value| body.to_string().contains("checkout");
+    let _server = up.start(&[]);
+    let definition = json!({
+        "apiVersion": "probity/v1", "kind": "Probe", "metadata": {"name": "checkout"},
+        "spec": {
+            "target": url(&site), "interval": "1s", "timeout": "500ms",
+            "alerts": [{"downFor": "2s"}],
+        },
+    });
+    post(&up, "probe-edits", json!({"definition": definition.to_string()}));
+    post(&up, "receiver-additions", json!({"name": "hook", "url": url(&hook)}));
+    wait_for("the alert", || hook.requests().iter().map(|sent| sent.json()).find(has_alert));
+    let secrets = || std::fs::read_dir(up.path("data/secrets")).expect("a folder").count();
+    let before = secrets();
+
+    let said = post(&up, "receiver-additions", json!({"name": "wrong", "url": url(&wrong)}));
+
+    assert!(said.contains("nothing was added"), "{said}");
+    assert_eq!(wrong.requests().len(), 1);
+    assert_eq!(secrets(), before);
+    let audit = succeed(&up.admin(), &["get", "audit", "-o", "json"]);
+    assert!(!audit.contains("Receiver/wrong"), "the receiver was stored: {audit}");
 }
 
 #[test]

@@ -1,7 +1,10 @@
 //! Handles the forms that add a chat or a mail server as a receiver, and delete it again.
 //!
-//! A lone `up` stores the chat's URL or the mail's password as a secret, and keeps the receiver
-//! only if it accepts a test. In a cluster, the reply says which files each member needs.
+//! A lone `up` stores the chat's URL or the mail's password as a secret. It stores the receiver
+//! only after it has accepted a test, because a stored receiver gets alerts immediately. In a
+//! cluster, the reply says which files each member needs.
+
+use std::path::PathBuf;
 
 use probity_coordinator_node::Live;
 use probity_core::alerting::outbox::deleted_receivers;
@@ -9,7 +12,8 @@ use probity_core::{State, resource_key};
 use probity_proto::ResourceKind::{Receiver, Route};
 use probity_proto::names::Name;
 use probity_proto::text::{printable, shorten};
-use probity_proto::v1::{BrowserEdit, Resource, ResourceKey};
+use probity_proto::v1::resource::Spec;
+use probity_proto::v1::{BrowserEdit, Resource, ResourceKey, TestReceiver};
 use probity_resources::chat::Chat;
 use probity_rpc::client::request_id;
 use probity_rpc::v1::*;
@@ -18,9 +22,9 @@ use tonic::{Request, Status};
 
 use crate::auth::Admitted;
 use crate::drafts::mail;
-use crate::drafts::parse::{document_of, name_of};
+use crate::drafts::parse::{self, document_of, name_of};
 use crate::form_secrets::{self, NewSecret, SecretsDir};
-use crate::grpc::resources::browser_edits::{editing, request_of};
+use crate::grpc::resources::browser_edits::editing;
 use crate::grpc::resources::change_report::key_of;
 use crate::grpc::service::{OperatorService, run_blocking};
 
@@ -39,6 +43,19 @@ struct NewReceiver {
     chat: Option<Chat>,
 }
 
+/// The file of a secret whose receiver has not accepted its test yet. Dropping this removes the
+/// secret, so a browser that leaves during the test also leaves nothing behind.
+struct UntestedSecret(Option<PathBuf>);
+
+impl Drop for UntestedSecret {
+    fn drop(&mut self) {
+        if let Some(path) = &self.0 {
+            let _ = std::fs::remove_file(path);
+            let _ = std::fs::remove_file(path.with_extension("allow"));
+        }
+    }
+}
+
 impl OperatorService {
     pub(crate) async fn add_from_form(
         &self,
@@ -52,8 +69,12 @@ impl OperatorService {
         };
         let dir = self.own_secrets_dir().await?;
         let mut steps = Vec::new();
+        let mut untested = UntestedSecret(None);
         match (&secret, &dir) {
-            (Some((secret, _)), Some(dir)) => dir.store(secret).await?,
+            (Some((secret, _)), Some(dir)) => {
+                dir.store(secret).await?;
+                untested.0 = Some(dir.0.join(&secret.name));
+            }
             (Some((secret, what)), None) => {
                 steps = secret.steps("each coordinator", what);
                 steps.push("Then press Test.".to_owned());
@@ -62,8 +83,13 @@ impl OperatorService {
         }
         let AddReceiverRequest { request_id, namespace, .. } = asked;
         let key = ResourceKey { kind: Receiver.into(), namespace, name: name.clone() };
+        let mut tested = None;
+        if steps.is_empty() {
+            tested = Some(self.test_draft(&admitted, &key, &text, chat.as_ref()).await?);
+        }
+        untested.0 = None;
         let edit = BrowserEdit { key: Some(key.clone()), updated_at_us: 0 };
-        if let Err(refusal) = self.apply_edit(admitted.clone(), edit, request_id, text).await {
+        if let Err(refusal) = self.apply_edit(admitted, edit, request_id, text).await {
             if let (Some((secret, _)), Some(dir)) = (&secret, &dir)
                 && form_secrets::is_final(&refusal)
             {
@@ -72,8 +98,10 @@ impl OperatorService {
             return Err(refusal);
         }
         let mut test_error = String::new();
-        if steps.is_empty() {
-            test_error = self.keep_if_it_works(admitted, key, chat.as_ref()).await?;
+        if let Some(reply) = tested {
+            let test = TestReceiver { namespace: key.namespace, name: key.name, answer: None };
+            self.store_answer(test, &reply).await;
+            test_error = reply.error;
         }
         Ok(AddReceiverReply { name, steps, test_error })
     }
@@ -126,26 +154,30 @@ impl OperatorService {
         run_blocking(move || receivers.into_iter().find(has_url).map(|found| found.name)).await
     }
 
-    /// Returns the error of the recipients that did not get an accepted test.
-    async fn keep_if_it_works(
+    /// Sends a test to the receiver that `text` begins with. Fails unless the receiver accepts it.
+    async fn test_draft(
         &self,
-        admitted: Admitted,
-        ResourceKey { namespace, name, .. }: ResourceKey,
+        admitted: &Admitted,
+        key: &ResourceKey,
+        text: &str,
         chat: Option<&Chat>,
-    ) -> Result<String, Status> {
-        let removal = RemovalRequest {
-            request_id: request_id(),
-            namespace: namespace.clone(),
-            name: name.clone(),
-            ..RemovalRequest::default()
+    ) -> Result<TestReceiverReply, Status> {
+        let ResourceKey { namespace, name, .. } = key;
+        if self.find(Receiver, namespace, name).await?.is_some() {
+            let why = format!("Receiver {name:?} exists already: choose another name");
+            return Err(Status::invalid_argument(why));
+        }
+        let document = text.split_once("\n---\n").map_or(text, |(receiver, _)| receiver);
+        let Some(Spec::Receiver(spec)) = parse::one(Receiver, namespace, document)?.spec else {
+            return Err(Status::internal("the receiver has no spec"));
         };
-        let test = TestReceiverRequest { request_id: request_id(), namespace, name };
-        let (error, status) = match self.test(request_of(admitted.clone(), test)).await {
-            Ok(reply) if reply.accepted => return Ok(reply.error),
+        tracing::info!(actor = %admitted.caller.name, %namespace, %name, "testing a new receiver");
+        let test = self.notifier.test(&self.node, key.clone(), Some(spec), &request_id()).await;
+        let (error, status) = match test {
+            Ok(reply) if reply.accepted => return Ok(reply),
             Ok(reply) => (reply.error, reply.status),
             Err(status) => (status.message().to_owned(), 0),
         };
-        self.delete_receiver_with_route(admitted, removal).await?;
         let advice = chat.map(|chat| format!("\n{}", chat.format().advice(status)));
         Err(Status::failed_precondition(format!(
             "The test message failed, so nothing was added: {}{}",

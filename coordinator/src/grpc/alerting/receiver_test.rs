@@ -28,13 +28,8 @@ impl OperatorService {
         self.node.propose(admitted.command(&asked.request_id, op)).await.map_err(Status::from)?;
         let key = ResourceKey { kind: ResourceKind::Receiver.into(), namespace, name };
         let (namespace, receiver) = (key.namespace.clone(), key.name.clone());
-        let reply = self.notifier.test(&self.node, key, &asked.request_id).await?;
-        // Store the answer. `status` and `alert explain` use it until the receiver changes.
-        let (at_us, status) = (self.node.now_us(), reply.status);
-        let error = reply.error.clone();
-        let answer = Some(ReceiverAnswer { at_us, status, error });
-        let op = Op::TestReceiver(TestReceiver { answer, ..begin });
-        let _ = self.node.propose(Node::command(op)).await;
+        let reply = self.notifier.test(&self.node, key, None, &asked.request_id).await?;
+        self.store_answer(begin, &reply).await;
         if reply.accepted {
             // The receiver works again, for example after a correction of its secret.
             let _ = mark_usable(&self.node, &namespace, &receiver).await;
@@ -42,5 +37,13 @@ impl OperatorService {
             let _ = self.node.propose(Node::command(op)).await;
         }
         Ok(reply)
+    }
+
+    /// Stores the answer to a test. `status` and `alert explain` use it until the receiver changes.
+    pub(super) async fn store_answer(&self, test: TestReceiver, reply: &TestReceiverReply) {
+        let (at_us, status) = (self.node.now_us(), reply.status);
+        let answer = Some(ReceiverAnswer { at_us, status, error: reply.error.clone() });
+        let op = Op::TestReceiver(TestReceiver { answer, ..test });
+        let _ = self.node.propose(Node::command(op)).await;
     }
 }
