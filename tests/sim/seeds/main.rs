@@ -202,6 +202,7 @@ fn faults_with_rare_coincidences_break_no_rule() {
         2_337_898_733, // A failing zone loses its prober, and the other zone recovers.
         2_337_898_839, // An outage begins while log time lags behind all clocks.
         2_559_450_594, // A prober reports a good run from before the start of its assignment.
+        2_900_000_612, // A prober repeats slots of an assignment that has ended since.
         2_944_958_985, // A prober reports a good run of a future slot.
         2_944_959_111, // The streak of a prober lacks a run between two assignments.
         2_944_959_686, // Saves take so long that the members would never compare their states.

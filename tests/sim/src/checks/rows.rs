@@ -20,6 +20,8 @@ type Slots = (u64, Range<u64>);
 pub(crate) struct Rows {
     /// Every run, by assignment and slot.
     ran: BTreeSet<(u64, u64)>,
+    /// The runs of a slot that had been run before, by a prober whose clock was wrong.
+    repeats: u64,
     ran_in_life: BTreeSet<(usize, u64, u64, u64)>,
     /// The runs that each sent row reports. The key identifies the row as (spool id, sequence
     /// number). Each run is a pair of (assignment, slot number).
@@ -45,7 +47,9 @@ impl Rows {
     }
 
     pub(crate) fn ran(&mut self, assignment: u64, n: u64) {
-        self.ran.insert((assignment, n));
+        if !self.ran.insert((assignment, n)) {
+            self.repeats += 1;
+        }
     }
 
     /// A prober has left slots that were in the future. It runs them again when their time comes.
@@ -79,7 +83,9 @@ impl Rows {
     /// R2: no run is counted twice, and no run is invented.
     pub(crate) fn counted_once(&self, state: &State) -> Option<String> {
         let counted = counted(state);
-        let ran = self.ran.len() as u64;
+        // A repeat is a real run. It can count as unplanned, but never for its slot.
+        let unplanned = account::total(state, state.now()).extra;
+        let ran = self.ran.len() as u64 + self.repeats.min(unplanned);
         (counted > ran).then(|| format!("{counted} runs are counted, but only {ran} were made"))
     }
 
