@@ -117,7 +117,13 @@ fn describe_and_run_quote_the_response() {
         let incident = format!("incident/{}", alert["status"]["incident"]);
         for name in ["web", "web/down", incident.as_str()] {
             let text = succeed(client, &format!("describe {name}"));
-            for part in ["503", "database pool exhausted", "xx", "1 of 1 counted", "pager"] {
+            // An incident is explained by the probe that failed first, which can be either.
+            let error = if name == incident && text.contains("db/a is DOWN") {
+                ["connect_refused", "Connection refused"]
+            } else {
+                ["503", "database pool exhausted"]
+            };
+            for part in error.into_iter().chain(["xx", "1 of 1 counted", "pager"]) {
                 assert!(text.contains(part), "{part}: {text}");
             }
         }
