@@ -14,6 +14,7 @@ const MEMBER: &str = "member";
 const TARGETS: &str = "targets";
 const DRILLS: &str = "drills";
 const SCENARIO: &str = "scenario";
+const RECEIVER: &str = "receiver";
 const PROBE: &str = "probe";
 const FLEET: &str = "fleet";
 const PROBERS: &str = "probers";
@@ -37,6 +38,8 @@ pub enum AlertSource<'a> {
     Drills(&'a str),
     /// The scheduled game days of the scenario with this name.
     Scenario(&'a str),
+    /// The receiver with this name.
+    Receiver(&'a str),
     /// A target of a probe, with its key. The key is empty for a probe with one unnamed target.
     Probe {
         /// The name of the probe.
@@ -82,6 +85,7 @@ impl<'a> AlertSource<'a> {
             SourceKind::Targets => AlertSource::Targets(name),
             SourceKind::Drills => AlertSource::Drills(name),
             SourceKind::Scenario => AlertSource::Scenario(name),
+            SourceKind::Receiver => AlertSource::Receiver(name),
             SourceKind::Prober => AlertSource::Prober(name),
             SourceKind::Fleet => AlertSource::Fleet,
             SourceKind::Member => AlertSource::Member(name),
@@ -96,6 +100,7 @@ impl<'a> AlertSource<'a> {
             AlertSource::Targets(name) => (SourceKind::Targets, name, ""),
             AlertSource::Drills(name) => (SourceKind::Drills, name, ""),
             AlertSource::Scenario(name) => (SourceKind::Scenario, name, ""),
+            AlertSource::Receiver(name) => (SourceKind::Receiver, name, ""),
             AlertSource::Prober(name) => (SourceKind::Prober, name, ""),
             AlertSource::Fleet => (SourceKind::Fleet, PROBERS, ""),
             AlertSource::Member(name) => (SourceKind::Member, name, ""),
@@ -114,6 +119,7 @@ impl<'a> AlertSource<'a> {
             Some((TARGETS, probe)) => AlertSource::Targets(probe),
             Some((DRILLS, probe)) => AlertSource::Drills(probe),
             Some((SCENARIO, name)) => AlertSource::Scenario(name),
+            Some((RECEIVER, name)) => AlertSource::Receiver(name),
             Some((PROBE, name)) => {
                 let (probe, target) = name.split_once('/').unwrap_or((name, ""));
                 AlertSource::Probe { probe, target }
@@ -129,6 +135,7 @@ impl<'a> AlertSource<'a> {
             AlertSource::Slo(name) => format!("SLO/{name}"),
             AlertSource::Prober(name) => format!("Prober/{name}"),
             AlertSource::Scenario(name) => format!("Scenario/{name}"),
+            AlertSource::Receiver(name) => format!("Receiver/{name}"),
             AlertSource::Fleet => "Cluster/cluster".to_owned(),
             AlertSource::Member(name) => format!("Member/{name}"),
             AlertSource::Targets(probe)
@@ -145,6 +152,7 @@ impl<'a> AlertSource<'a> {
             AlertSource::Slo(name) => ("slo", name),
             AlertSource::Prober(name) => ("prober", name),
             AlertSource::Scenario(name) => (SCENARIO, name),
+            AlertSource::Receiver(name) => (RECEIVER, name),
             AlertSource::Fleet => (FLEET, PROBERS),
             AlertSource::Member(name) => ("member", name),
             AlertSource::Targets(probe)
@@ -163,6 +171,7 @@ impl<'a> AlertSource<'a> {
             | AlertSource::Fleet
             | AlertSource::Member(_)
             | AlertSource::Drills(_)
+            | AlertSource::Receiver(_)
             | AlertSource::Scenario(_)
             | AlertSource::Targets(_) => key::joined(&[&self.to_string(), rule]).into(),
         }
@@ -175,6 +184,7 @@ impl fmt::Display for AlertSource<'_> {
             AlertSource::Slo(name) => f.write_str(name),
             AlertSource::Prober(name) => write!(f, "{PROBER}:{name}"),
             AlertSource::Scenario(name) => write!(f, "{SCENARIO}:{name}"),
+            AlertSource::Receiver(name) => write!(f, "{RECEIVER}:{name}"),
             AlertSource::Fleet => write!(f, "{FLEET}:{PROBERS}"),
             AlertSource::Member(name) => write!(f, "{MEMBER}:{name}"),
             AlertSource::Targets(probe) => write!(f, "{TARGETS}:{probe}"),
@@ -199,6 +209,7 @@ mod tests {
             (AlertSource::Targets("tills"), "targets:tills"),
             (AlertSource::Drills("tills"), "drills:tills"),
             (AlertSource::Scenario("outage"), "scenario:outage"),
+            (AlertSource::Receiver("pager"), "receiver:pager"),
             (AlertSource::Probe { probe: "web", target: "" }, "probe:web"),
             (AlertSource::Probe { probe: "web", target: "http://a/b" }, "probe:web/http://a/b"),
         ] {

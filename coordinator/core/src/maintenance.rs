@@ -210,7 +210,7 @@ pub fn hold<'a>(state: &'a State, episode: &EpisodeRecord) -> Option<&'a Mainten
         | AlertSource::Probe { probe, .. } => {
             find(state, ResourceKind::Probe.name(), namespace, probe)?
         }
-        AlertSource::Scenario(_) => return None,
+        AlertSource::Scenario(_) | AlertSource::Receiver(_) => return None,
         // Probers and members belong to no namespace, so no maintenance selects them.
         AlertSource::Prober(_) | AlertSource::Fleet | AlertSource::Member(_) => return None,
     };

@@ -39,6 +39,7 @@ mod incidents;
 mod invitations;
 mod late_runs;
 mod launches;
+mod lost_pages;
 mod maintenance;
 mod migrations;
 mod names;

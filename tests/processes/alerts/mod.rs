@@ -7,6 +7,7 @@ mod contained_panics;
 mod heartbeat;
 mod incident_commands;
 mod incidents;
+mod lost_pages;
 mod maintenance;
 mod messages;
 mod own_faults;

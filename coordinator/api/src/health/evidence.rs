@@ -22,6 +22,7 @@ pub(crate) fn source(episode: &EpisodeRecord) -> wire::Source {
             SourceKind::Drills => wire::SourceKind::Drills,
             SourceKind::Prober => wire::SourceKind::Prober,
             SourceKind::Member => wire::SourceKind::Member,
+            SourceKind::Receiver => wire::SourceKind::Receiver,
             SourceKind::Fleet => wire::SourceKind::Fleet,
         },
         origin: match source.origin() {

@@ -34,6 +34,7 @@ pub(crate) fn of(episode: &EpisodeRecord) -> Option<AlertTrigger> {
         | Problem::PastOutage(_)
         | Problem::MemberSilent(_)
         | Problem::UncountedZone(_)
+        | Problem::LostPages(_)
         | Problem::WentBack(_) => return None,
     })
 }

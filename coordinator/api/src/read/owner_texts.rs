@@ -56,6 +56,7 @@ fn annotations(state: &State, episode: &EpisodeRecord) -> [Option<Value>; 2] {
         }
         AlertSource::Targets(_)
         | AlertSource::Drills(_)
+        | AlertSource::Receiver(_)
         | AlertSource::Scenario(_)
         | AlertSource::Prober(_)
         | AlertSource::Fleet

@@ -41,6 +41,7 @@ use crate::refusal::refused;
 pub use crate::state::alert_source::{AlertSource, HasSource, shown_state};
 use crate::state::{State, resource_key};
 use crate::table::path_key;
+use built_in::lost_pages;
 use conditions::renewals;
 use muting::{after_maintenance, outlasting};
 
@@ -137,6 +138,9 @@ pub(crate) fn record_test(
         return Err(refused(RefusalCode::NotFound, text));
     }
     if let Some(answer) = op.answer.clone() {
+        if answer.error.is_empty() {
+            lost_pages::on_receiver_works(state, &op.namespace, &op.name);
+        }
         state.receiver_tests.put(ReceiverTestRecord {
             namespace: op.namespace.clone(),
             receiver: op.name.clone(),
@@ -162,6 +166,7 @@ pub(crate) fn on_resources_changed(state: &mut State, changed: &[&ResourceKey]) 
     // An urgent alert holds back others only if it has a receiver, so holds are checked again.
     for key in changed.iter().filter(|key| key.kind == ResourceKind::Receiver) {
         undelivered::retry(state, &key.namespace, &key.name);
+        lost_pages::on_receiver_changed(state, &key.namespace, &key.name);
         // The result of the last test is outdated: a changed receiver can answer differently.
         state.receiver_tests.remove(&path_key([&key.namespace, &key.name]));
         state.current.recheck_holds(&[&key.namespace]);

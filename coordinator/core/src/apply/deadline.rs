@@ -31,6 +31,7 @@ pub fn next_deadline(state: &State) -> Option<i64> {
         alerting::outages::next_deadline(state),
         holds::next_deadline(state),
         alerting::pages::next_deadline(state),
+        alerting::built_in::lost_pages::next_deadline(state),
     ]
     .into_iter()
     .flatten()

@@ -15,6 +15,7 @@ use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 
 use crate::alerting;
+use crate::alerting::built_in::lost_pages;
 use crate::alerting::conditions::{annotations, probe_alerts, slo_alerts};
 use crate::alerting::forecast::forwarding;
 use crate::alerting::incidents::news;
@@ -223,6 +224,7 @@ fn follow_up(state: &mut State, before: i64) {
     probe_alerts::late::record_outages(state);
     state_differences::resolve_due(state);
     silent_members::alert_due(state);
+    lost_pages::report_due(state);
     drills::advance(state);
     follow_alerts(state);
     // A game day that has just ended can have fired or resolved its ticket.
@@ -244,6 +246,7 @@ fn follow_alerts(state: &mut State) {
 fn effects_done(state: &mut State, done: &[EffectDone]) {
     migrations::on_effects_done(state, done);
     alerting::outbox::on_effects_done(state, done);
+    lost_pages::on_effects_done(state, done);
     drills::notices::on_effects_done(state, done);
 }
 

@@ -1,9 +1,10 @@
 //! Who is told of one way to fail, and when a change of that loses a page.
 
 use probity_proto::drill_mode;
-use probity_proto::receiver_kind::Audience;
 use probity_proto::units::MINUTE_US;
 use probity_proto::v1::DrillMode;
+
+use crate::alerting::recipients::rank::Rank;
 
 /// The lowest HTTP status that reports an error.
 pub(super) const ERROR_STATUS_MIN: u32 = 400;
@@ -125,24 +126,6 @@ pub struct Notified {
     /// The current error of the receiver.
     pub receiver_error: Option<String>,
     pub(super) rank: Rank,
-}
-
-/// How surely a receiver wakes a person.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Rank {
-    Chat,
-    Program,
-    Pager,
-}
-
-impl From<Audience> for Rank {
-    fn from(audience: Audience) -> Rank {
-        match audience {
-            Audience::Readers => Rank::Chat,
-            Audience::Webhook => Rank::Program,
-            Audience::Pager | Audience::Alertmanager => Rank::Pager,
-        }
-    }
 }
 
 /// Who is told of one way to fail.

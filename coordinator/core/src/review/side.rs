@@ -11,9 +11,10 @@ use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::*;
 
 use super::muting::{self, Schedule};
-use super::outlook::{Doubt, Gap, Notified, Outlook, Rank, Way};
+use super::outlook::{Doubt, Gap, Notified, Outlook, Way};
 use crate::alerting::alerts::labels::{self, Labels};
 use crate::alerting::alerts::{add_labels, definitions};
+use crate::alerting::recipients::rank::Rank;
 use crate::alerting::{AlertSource, routes};
 use crate::checks::{self, zones::record};
 use crate::drills::foresight::{Fault, Foresight, Watched};

@@ -89,4 +89,6 @@ rules! {
     NameEndsTokens = 8;
     /// A discovery that skips a target joins the ticket for blind checks.
     SkippedTargets = 8;
+    /// A page that a receiver does not get fires an alert for the other receivers.
+    LostPages = 8;
 }

@@ -96,6 +96,7 @@ impl ProbePage {
             AlertSource::Prober(_)
             | AlertSource::Fleet
             | AlertSource::Member(_)
+            | AlertSource::Receiver(_)
             | AlertSource::Scenario(_) => false,
         }
     }

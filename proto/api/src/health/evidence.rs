@@ -40,6 +40,8 @@ words! {
         Prober = "prober",
         /// A coordinator.
         Member = "member",
+        /// A receiver.
+        Receiver = "receiver",
         /// The probers as a whole.
         Fleet = "fleet",
     }

@@ -24,7 +24,7 @@ pub(super) struct Carrier {
 }
 
 impl Checks {
-    /// Returns the first false statement that `state` makes about a delivery.
+    /// Returns the first false statement that `state` makes about a delivery, or a lost one.
     pub(super) fn false_delivery(&mut self, state: &State) -> Option<String> {
         for row in state.outbox.iter().filter(|row| row.first_delivered_at_us != 0) {
             let (OutboxRecord { episode, receiver, .. }, at_us) = (row, row.first_delivered_at_us);
@@ -44,8 +44,40 @@ impl Checks {
                 ));
             }
         }
-        None
+        state.episodes.iter().find_map(|episode| wrong_loss_report(state, episode))
     }
+}
+
+/// Verifies an alert about lost pages. It names only pages of other sources, goes to each other
+/// receiver but never to its own, and is neither escalated nor repeated.
+fn wrong_loss_report(state: &State, episode: &EpisodeRecord) -> Option<String> {
+    let AlertSource::Receiver(failing) = episode.source() else { return None };
+    let id = &episode.id;
+    let problem = episode.evidence.as_ref().and_then(|evidence| evidence.problem.as_ref());
+    let Some(alert_evidence::Problem::LostPages(lost)) = problem else {
+        return Some(format!("{id} names no page"));
+    };
+    for page in lost.episodes.iter().filter_map(|page| state.episodes.get(page)) {
+        if page.severity_text() != "page" || matches!(page.source(), AlertSource::Receiver(_)) {
+            return Some(format!("{id} reports on {}", page.id));
+        }
+    }
+    let has_timed_route =
+        state.resources.get(&probity_core::resource_key("Route", "default", TIMED_ROUTE)).is_some();
+    for receiver in ["pager", FIRST_LINE, SECOND_LINE] {
+        let is_owed = has_timed_route && episode.resolved_at_us == 0 && receiver != failing;
+        match state.outbox.get(&pair_key(id, receiver)) {
+            Some(_) if receiver == failing => {
+                return Some(format!("{id} goes to its own receiver"));
+            }
+            Some(row) if row.escalated_after_us != 0 || row.reminders != 0 => {
+                return Some(format!("{id} follows the timers of a route to {receiver}"));
+            }
+            None if is_owed => return Some(format!("{id} does not go to {receiver}")),
+            Some(_) | None => {}
+        }
+    }
+    None
 }
 
 /// Whether an open page is about runs that all fail, while no person has asked for quiet.
@@ -67,6 +99,10 @@ pub(super) fn wrong_timer(state: &State, truth: &Truth) -> Option<String> {
     let has_passed = |since_us: i64, delay_us: u64| state.now() - since_us >= delay_us as i64;
     for episode in state.episodes.iter() {
         let id = &episode.id;
+        // Such an alert goes to the second line at once, and `wrong_loss_report` verifies it.
+        if matches!(episode.source(), AlertSource::Receiver(_)) {
+            continue;
+        }
         let is_escalated = state.outbox.get(&pair_key(id, SECOND_LINE)).is_some();
         let opened_at_us = incidents::of_episode(state, episode).opened_at_us();
         if is_escalated && !has_passed(opened_at_us, ESCALATE_AFTER_US) {

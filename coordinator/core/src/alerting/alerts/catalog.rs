@@ -51,6 +51,8 @@ pub(crate) enum BuiltInAlert<'a> {
     PastOutage { namespace: &'a str, probe: &'a str },
     /// Some checks have never worked from a zone, or cannot run there.
     ZoneNotCounted { namespace: &'a str, zone: &'a str, is_urgent: bool },
+    /// A receiver has rejected a page, or has not confirmed it in time.
+    PageUndelivered { namespace: &'a str, receiver: &'a str, is_urgent: bool },
 }
 
 /// What identifies a built-in alert, and how urgent it is.
@@ -86,15 +88,14 @@ impl<'a> BuiltInAlert<'a> {
             }
             Self::Blind { namespace } => (namespace, Fleet, ("blind", "ProbityBlind"), PAGE),
             Self::ZoneNotCounted { namespace, is_urgent, .. } => {
-                let severity = if is_urgent { PAGE } else { TICKET };
-                (namespace, Fleet, ("zone-not-counted", "ProbityZoneNotCounted"), severity)
+                let names = ("zone-not-counted", "ProbityZoneNotCounted");
+                (namespace, Fleet, names, page_or_ticket(is_urgent))
             }
             Self::MemberSilent { namespace, member } => {
                 (namespace, Member(member), ("silent", "ProbityMemberSilent"), TICKET)
             }
             Self::Warning { namespace, member, kind, is_urgent } => {
-                let severity = if is_urgent { PAGE } else { TICKET };
-                (namespace, Member(member), names_of_warning(kind), severity)
+                (namespace, Member(member), names_of_warning(kind), page_or_ticket(is_urgent))
             }
             Self::StateDiffers { namespace, member } => {
                 (namespace, Member(member), ("state-difference", "ProbityStateDiffers"), PAGE)
@@ -110,6 +111,10 @@ impl<'a> BuiltInAlert<'a> {
             }
             Self::GameDaySkipped { namespace, scenario } => {
                 (namespace, Scenario(scenario), ("skipped", "ProbityGameDaySkipped"), TICKET)
+            }
+            Self::PageUndelivered { namespace, receiver, is_urgent } => {
+                let names = ("undelivered", "ProbityPageUndelivered");
+                (namespace, AlertSource::Receiver(receiver), names, page_or_ticket(is_urgent))
             }
             Self::PastOutage { namespace, probe } => {
                 let source = AlertSource::Probe { probe, target: "" };
@@ -141,6 +146,10 @@ impl<'a> BuiltInAlert<'a> {
             ..AlertRecord::default()
         }
     }
+}
+
+fn page_or_ticket(is_urgent: bool) -> &'static str {
+    if is_urgent { PAGE } else { TICKET }
 }
 
 /// All kinds of warnings that this build raises.
@@ -202,7 +211,7 @@ pub(crate) fn is_about_member(labels: &Labels) -> bool {
 }
 
 /// Whether an alert about a part of Probity can have the `wanted` labels in `namespace`. The names
-/// of probers and members can be any.
+/// of probers, members and receivers can be any.
 pub(crate) fn can_have(namespace: &str, wanted: &Labels) -> bool {
     let prober = wanted.get("prober").map_or("", String::as_str);
     let of_fleet = [
@@ -216,6 +225,11 @@ pub(crate) fn can_have(namespace: &str, wanted: &Labels) -> bool {
         BuiltInAlert::ZoneNotCounted {
             namespace,
             zone: wanted.get(zone::LABEL).map_or("", String::as_str),
+            is_urgent: wanted.get("severity").is_some_and(|severity| severity == PAGE),
+        },
+        BuiltInAlert::PageUndelivered {
+            namespace,
+            receiver: wanted.get("receiver").map_or("", String::as_str),
             is_urgent: wanted.get("severity").is_some_and(|severity| severity == PAGE),
         },
     ];

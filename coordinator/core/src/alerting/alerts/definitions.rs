@@ -156,6 +156,7 @@ pub fn probe_of<'a>(state: &'a State, episode: &'a EpisodeRecord) -> Option<&'a 
         | AlertSource::Fleet
         | AlertSource::Member(_)
         | AlertSource::Drills(_)
+        | AlertSource::Receiver(_)
         | AlertSource::Scenario(_)
         | AlertSource::Targets(_) => None,
     }

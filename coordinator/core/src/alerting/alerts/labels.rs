@@ -95,7 +95,10 @@ pub(crate) fn add_of_source(
             let key = resource_key(ResourceKind::Scenario.name(), namespace, name);
             return add_of_probe(labels, state.resources.get(&key));
         }
-        AlertSource::Prober(_) | AlertSource::Fleet | AlertSource::Member(_) => None,
+        AlertSource::Prober(_)
+        | AlertSource::Fleet
+        | AlertSource::Member(_)
+        | AlertSource::Receiver(_) => None,
     };
     let key = name.map(|name| resource_key(ResourceKind::Probe.name(), namespace, name));
     add_of_probe(labels, key.and_then(|key| state.resources.get(&key)));

@@ -14,7 +14,7 @@ use crate::checks::assign::SlotSpan;
 use crate::slo::bad_runs;
 use crate::state::State;
 
-/// An alert names this many of its blind checks.
+/// An alert names this many of its blind checks, or of its lost pages.
 const EXAMPLES_MAX: usize = 3;
 /// A notice names this many of the checks for which a zone does not count.
 pub(crate) const NAMED_MAX: usize = 10;
@@ -83,6 +83,19 @@ pub(crate) fn add_blind_check(state: &mut State, id: &str, blind: &BlindCheckRec
         reported.checks = reported.checks.max(checks);
         if reported.examples.len() < EXAMPLES_MAX {
             reported.examples.push(BlindCheckRecord { alerts: Vec::new(), ..blind.clone() });
+        }
+    }
+}
+
+/// Adds the episode `page` to the alert about a receiver that has not got it.
+pub(crate) fn add_lost_page(state: &mut State, id: &str, page: &str) {
+    let evidence = episodes_mut(state).get_mut(id).and_then(|episode| episode.evidence.as_mut());
+    if let Some(Problem::LostPages(lost)) = evidence.and_then(|e| e.problem.as_mut())
+        && !lost.episodes.iter().any(|named| named == page)
+    {
+        lost.count += 1;
+        if lost.episodes.len() < EXAMPLES_MAX {
+            lost.episodes.push(page.to_owned());
         }
     }
 }

@@ -76,3 +76,10 @@ pub(crate) fn resolve(state: &mut State, alert: BuiltInAlert<'_>) {
         episodes::resolve(state, &record.episode);
     }
 }
+
+/// Ends a built-in alert whose problem may go on, if it fires.
+pub(crate) fn end(state: &mut State, alert: BuiltInAlert<'_>, ending: Ending) {
+    if let Some(record) = state.alerts.remove(&alert.record().key()) {
+        episodes::end(state, &record.episode, ending);
+    }
+}

@@ -3,6 +3,7 @@
 
 pub(crate) mod blind;
 mod firing;
+pub(crate) mod lost_pages;
 pub mod no_quorum;
 pub(crate) mod past_tickets;
 pub(crate) mod warnings;

@@ -43,6 +43,7 @@ pub(crate) fn around(state: &State, alert: &AlertRecord, start_us: i64) -> Alert
         | AlertSource::Fleet
         | AlertSource::Member(_)
         | AlertSource::Drills(_)
+        | AlertSource::Receiver(_)
         | AlertSource::Scenario(_)
         | AlertSource::Targets(_) => {
             return AlertContext::default();

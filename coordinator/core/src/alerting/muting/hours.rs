@@ -48,11 +48,17 @@ struct Receivers<'a> {
 fn receivers<'a>(state: &'a State, episode: &EpisodeRecord) -> Receivers<'a> {
     let mut found = Receivers::default();
     let only = routes::only_receiver(episode);
+    let failing = routes::failing_receiver(episode);
+    // A ticket about lost pages keeps the hours of all routes, and a page keeps none.
+    let takes_all_routes = failing.is_some() && !episode.is_urgent();
     for (resource, route) in routes::of_namespace(state, &episode.namespace) {
-        if !routes::applies(episode, &resource.name, route) {
+        if !takes_all_routes && !routes::applies(episode, &resource.name, route) {
             continue;
         }
-        let names = route.receivers.iter().filter(|name| only.is_none_or(|only| only == *name));
+        let names = route
+            .receivers
+            .iter()
+            .filter(|name| only.is_none_or(|only| only == *name) && failing != Some(name.as_str()));
         let known = record(state, &resource.namespace, &resource.name);
         if is_open(state, route, known) {
             found.open.extend(names);

@@ -199,7 +199,10 @@ fn labels_of_alert(
     };
     let is_of_zone = rule.is_some_and(regional::is_name);
     let rule = if is_of_zone { rule.map(regional::written) } else { rule };
-    let mut source = AlertSource::parse(source);
+    let mut source = match AlertSource::parse(source) {
+        AlertSource::Receiver(_) if !state.follows(Rule::LostPages) => AlertSource::Slo(source),
+        parsed => parsed,
+    };
     if let AlertSource::Slo(name) = source {
         let of_slo = slo::find(state, namespace, name).map(|(_, spec)| {
             let policy = policy::of(state, namespace, spec).unwrap_or_default();

@@ -277,6 +277,7 @@ pub(crate) fn reconstruct(state: &State, episode: &EpisodeRecord) -> Option<BadR
         | AlertSource::Fleet
         | AlertSource::Member(_)
         | AlertSource::Drills(_)
+        | AlertSource::Receiver(_)
         | AlertSource::Scenario(_)
         | AlertSource::Targets(_) => false,
     };

@@ -177,6 +177,7 @@ pub(crate) fn checks_of<'a>(
         | AlertSource::Fleet
         | AlertSource::Member(_)
         | AlertSource::Drills(_)
+        | AlertSource::Receiver(_)
         | AlertSource::Scenario(_)
         | AlertSource::Targets(_) => Vec::new(),
     }

@@ -150,6 +150,7 @@ fn take_back(row: &mut OutboxRecord, now: i64) {
     row.suppressed = true;
     row.offered = false;
     row.covered = false;
+    row.is_loss_reported = false;
     row.group = 0;
     row.delivered_revision = 0;
     row.first_delivered_at_us = 0;

@@ -58,6 +58,7 @@ pub(crate) fn retry(state: &mut State, namespace: &str, receiver: &str) {
         if let Some(row) = state.outbox.get_mut(&key) {
             row.attempts = 0;
             row.given_up = false;
+            row.is_loss_reported = false;
             row.next_attempt_at_us = now;
         }
     }

@@ -8,6 +8,7 @@ use probity_proto::v1::*;
 use probity_proto::{ResourceKind, key};
 
 use crate::alerting::alerts::labels::{self, Labels};
+use crate::alerting::{AlertSource, HasSource};
 use crate::state::resource_change::After;
 use crate::state::{State, resource_key};
 use crate::table::Record;
@@ -91,6 +92,10 @@ pub(crate) fn follows(episode: &EpisodeRecord, route: &TimedRoute) -> bool {
 
 /// Whether a route matches an episode, or the alerts that the episode stands for.
 pub(crate) fn applies(episode: &EpisodeRecord, name: &String, route: &RouteSpec) -> bool {
+    // An escalation could send the alert about a receiver to that receiver.
+    if failing_receiver(episode).is_some() {
+        return false;
+    }
     episode.inheritance.as_ref().is_some_and(|inherited| inherited.routes.contains(name))
         || only_receiver(episode).is_none() && matches(route, &episode.labels)
 }
@@ -98,6 +103,22 @@ pub(crate) fn applies(episode: &EpisodeRecord, name: &String, route: &RouteSpec)
 /// The receiver of an episode that is meant for that one alone, whatever its labels are.
 pub(crate) fn only_receiver(episode: &EpisodeRecord) -> Option<&String> {
     Some(&episode.inheritance.as_ref()?.receiver).filter(|receiver| !receiver.is_empty())
+}
+
+/// The receiver whose lost pages an episode reports.
+pub(crate) fn failing_receiver(episode: &EpisodeRecord) -> Option<&str> {
+    let AlertSource::Receiver(name) = episode.source() else { return None };
+    Some(name)
+}
+
+/// The existing receivers that the routes of a namespace name, except one. Names can repeat.
+pub(crate) fn other_receivers<'a>(
+    state: &'a State,
+    namespace: &'a str,
+    except: &'a str,
+) -> impl Iterator<Item = &'a String> {
+    let named = of_namespace(state, namespace).flat_map(|(_, route)| receivers(route));
+    named.filter(move |name| name.as_str() != except && audience(state, namespace, name).is_some())
 }
 
 /// All receivers that a route names, including those of its escalation.

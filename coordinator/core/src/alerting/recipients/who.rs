@@ -28,7 +28,14 @@ pub(crate) fn of(after: &After<'_>, namespace: &str, labels: &Labels) -> Recipie
 }
 
 /// Like [`of`], for an episode. It need not be stored.
+///
+/// The alert about a receiver's lost pages goes to all other routed receivers, whatever their
+/// routes match: the route for pages may have only the failing one.
 pub(crate) fn of_episode(state: &State, episode: &EpisodeRecord) -> Recipients {
+    if let Some(failing) = routes::failing_receiver(episode) {
+        let others = routes::other_receivers(state, &episode.namespace, failing);
+        return others.map(|name| (name.clone(), Recipient::default())).collect();
+    }
     match routes::only_receiver(episode) {
         Some(receiver) => [(receiver.clone(), Recipient::default())].into(),
         None => {

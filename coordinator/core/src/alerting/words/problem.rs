@@ -12,6 +12,7 @@ use probity_proto::v1::*;
 
 use super::parts::{Parts, reasons};
 use super::{clock, copies, doubt, down, overload, warning, zones};
+use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::built_in::blind::lacks_network;
 use crate::alerting::outages::outage::{self, Outage};
 use crate::alerting::{AlertSource, HasSource};
@@ -112,10 +113,41 @@ pub(super) fn describe(
         Some(Problem::Blind(counted)) => return blind(namespace, counted),
         Some(Problem::PastOutage(outage)) => past_outage(&subject, outage, now, zone),
         Some(Problem::MemberSilent(_)) => return member_silent(name, state),
+        Some(Problem::LostPages(lost)) => return lost_pages(episode, lost, state),
         // A newer release knows more kinds of problems.
         None => format!("{} of {subject} fires", episode.rule),
     };
     Parts { present, ..Parts::default() }
+}
+
+fn lost_pages(episode: &EpisodeRecord, lost: &LostPages, state: Option<&State>) -> Parts {
+    let (namespace, receiver) = (&episode.namespace, episode.source().label().1);
+    let title = |id: &String| {
+        let page = state?.episodes.get(id)?;
+        let parts = at_firing(page, page.evidence.as_ref()?);
+        let headline = if page.is_ongoing() { parts.present.clone() } else { parts.in_the_past() };
+        Some(parts.label(&headline))
+    };
+    let mut titles: Vec<String> = lost.episodes.iter().filter_map(title).collect();
+    let unnamed = lost.count.saturating_sub(titles.len() as u64);
+    titles.dedup();
+    if unnamed > 0 && !titles.is_empty() {
+        titles.push(format!("and {unnamed} more"));
+    }
+    let pages = if lost.count > 1 { format!("{} pages", lost.count) } else { "a page".to_owned() };
+    let whom = if lost.is_partial { "all recipients of receiver" } else { "receiver" };
+    let headline = format!("{pages} did not reach {whom} {receiver}");
+    Parts {
+        present: headline.clone(),
+        past: headline,
+        extent: titles.join("; "),
+        outlook: printable(&lost.error).into_owned(),
+        next_step: format!(
+            "handle the alerts in `probity get alerts -n {namespace}`; then repair the receiver, \
+             and run `probity receiver test {receiver} -n {namespace}`"
+        ),
+        ..Parts::default()
+    }
 }
 
 fn past_outage(subject: &str, outage: &PastOutage, now: i64, zone: LocalTime<'_>) -> String {
