@@ -14,7 +14,7 @@ use probity_proto::{ResourceKind, drill_mode};
 
 use super::records::{mode_name, zone_of};
 use crate::fleet::placement::is_one_host;
-use crate::state::{State, resource_key};
+use crate::state::{Rule, State, resource_key};
 
 /// Gives a drill its findings, and the goals of its probe.
 pub(super) fn choose(state: &State, drill: &mut DrillRecord, spec: &CheckSpec) {
@@ -32,7 +32,11 @@ pub(super) fn choose(state: &State, drill: &mut DrillRecord, spec: &CheckSpec) {
         drill.findings.insert(index + 1, resolver);
     }
     add_goals(state, drill);
-    let keeps_connection = probe.interval_us <= drill_mode::IDLE_US_MAX
+    // The prober replaces a connection with TLS after a minute, and then looks up the name again.
+    let reconnects = state.follows(Rule::TlsReconnects)
+        && drill_mode::kind(spec).is_some_and(drill_mode::uses_tls);
+    let keeps_connection = !reconnects
+        && probe.interval_us <= drill_mode::IDLE_US_MAX
         && matches!(drill_mode::kind(spec), Some(Kind::Http(check)) if check.reuse);
     for finding in &mut drill.findings {
         let is_of_name = matches!(finding.mode(), DrillMode::DnsFailure | DrillMode::WrongAddress);

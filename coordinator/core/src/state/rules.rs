@@ -91,4 +91,6 @@ rules! {
     SkippedTargets = 8;
     /// A page that a receiver does not get fires an alert for the other receivers.
     LostPages = 8;
+    /// A drill expects a probe with `reuse` to look up its target again if it uses TLS.
+    TlsReconnects = 8;
 }

@@ -163,16 +163,19 @@ fn late_page_is_a_gap_and_an_accepted_gap_passes() {
 }
 
 #[test]
-fn kept_connection_hides_a_failed_lookup() {
-    for (interval_s, gap) in [(10, Some(DrillGap::KeptConnection)), (60, None)] {
+fn kept_connection_hides_a_failed_lookup_only_without_tls() {
+    for (scheme, interval_s, gap) in
+        [("http", 10, Some(DrillGap::KeptConnection)), ("http", 60, None), ("https", 10, None)]
+    {
         let mut bench = Bench::new(vec![site("web", |spec| {
             spec.interval_us = interval_s * S as u64;
             if let Some(CheckKind { kind: Some(check_kind::Kind::Http(http)) }) = &mut spec.kind {
+                http.url = format!("{scheme}://shop.test/");
                 http.reuse = true;
             }
         })]);
         bench.drill(true);
-        assert_eq!(bench.gap("dns_failure"), gap);
+        assert_eq!(bench.gap("dns_failure"), gap, "{scheme} every {interval_s} s");
     }
 }
 
