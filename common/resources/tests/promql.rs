@@ -1,7 +1,7 @@
 //! Which PromQL queries are valid, and how each is counted.
 
-use probity_proto::v1::{MetricQuery, RawIndicator};
-use probity_resources::promql::{Counter, Query, Ratio, Term, as_events, over_window};
+use probity_proto::v1::{MetricQuery, RatioIndicator, RawIndicator};
+use probity_resources::promql::{Counter, Query, Ratio, Term, as_events, label_uses, over_window};
 
 /// The terms of a query with their signs. Computed counters are in angle brackets.
 fn plan(query: &str, is_counter: bool) -> String {
@@ -158,5 +158,34 @@ fn raw_quotient_of_rates_becomes_events() {
         });
 
         assert_eq!(found.unwrap_or_default(), expand(expected), "{raw}");
+    }
+}
+
+#[test]
+fn labels_that_tell_errors_from_the_total_must_exist() {
+    let query = |text: &str| {
+        let error_labels = vec!["reason".to_owned()];
+        Some(MetricQuery { query: text.to_owned(), error_labels, ..MetricQuery::default() })
+    };
+    for (part, expected) in [
+        (r#"all_total{job="a",status=~"5.."}"#, r#"all_total{job="a",status!=""}"#),
+        (r#"sum(rate(all_total{status!~"5.."}[5m]))"#, r#"all_total{status!=""}"#),
+        (r#"all_total{code="500"} + all_total{code="503"}"#, r#"all_total{code!=""}"#),
+        (r#"errors_total{job="a"}"#, r#"errors_total{job!=""}"#),
+        (r#"errors_total{env!="dev"}"#, ""),
+        (r#"all_total{error_type!=""}"#, ""),
+        (r#"all_total{reason!=""}"#, ""),
+        (r#"seconds_bucket{le="1"}"#, ""),
+    ] {
+        let total = query(r#"all_total{job="a",env!="dev"}"#);
+        let bad = RatioIndicator { counter: true, good: None, bad: query(part), total };
+        let good = RatioIndicator { good: query(part), bad: None, ..bad.clone() };
+
+        for ratio in [bad, good] {
+            let uses = label_uses(&ratio);
+
+            let asked: Vec<String> = uses.iter().map(|used| used.nearby.to_string()).collect();
+            assert_eq!(asked.join(" "), expected, "{part}");
+        }
     }
 }

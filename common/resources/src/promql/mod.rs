@@ -6,6 +6,7 @@
 //! The crate promql-parser is not used. Its syntax errors have no position, it rejects the
 //! functions that it does not know, and it adds a parser generator to the build.
 
+mod label_uses;
 mod labels;
 mod query;
 mod quotient;
@@ -15,6 +16,7 @@ mod selector;
 mod syntax;
 mod tokens;
 
+pub use label_uses::{LabelUse, label_uses};
 pub(crate) use query::sum_by;
 pub use query::{Counter, QUERY_BYTES_MAX, Query, Term};
 pub use quotient::as_events;

@@ -129,6 +129,6 @@ impl fmt::Display for Selector {
     }
 }
 
-fn unquote(text: &str) -> &str {
+pub(super) fn unquote(text: &str) -> &str {
     if text.starts_with(['"', '\'', '`']) { &text[1..text.len() - 1] } else { text }
 }

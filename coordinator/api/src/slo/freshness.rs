@@ -23,6 +23,14 @@ pub(super) fn why_stale(state: &State, namespace: &str, name: &str, now_us: i64)
     })
 }
 
+/// Whether the counts of an objective, or of a part of a composite, cannot be right.
+pub(super) fn is_impossible(state: &State, namespace: &str, name: &str, spec: &SloSpec) -> bool {
+    let parts = spec.parts.iter().map(|part| part.slo.as_str());
+    parts.chain([name]).any(|objective| {
+        state.ledgers.get(&path_key([namespace, objective])).and_then(slo::impossible::of).is_some()
+    })
+}
+
 fn of_objective(
     state: &State,
     namespace: &str,

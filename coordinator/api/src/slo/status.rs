@@ -108,8 +108,9 @@ pub(crate) fn describe(state: &State, namespace: &str, name: &str, status: &mut 
 
 /// The status of one objective.
 pub fn of(state: &State, namespace: &str, name: &str) -> Option<wire::Slo> {
-    let explain = slo::explain(state, namespace, name)?;
+    let mut explain = slo::explain(state, namespace, name)?;
     let (resource, spec) = slo::find(state, namespace, name)?;
+    explain.is_known &= !freshness::is_impossible(state, namespace, name, spec);
     let unit = unit(spec);
     let (is_runs, has_counts) = (unit == SloUnit::Runs, unit != SloUnit::Composite);
     let slo::Burn { planned, good, bad, missed, .. } = explain.window;

@@ -178,7 +178,7 @@ pub(super) fn fingerprint<'a>(get: &impl Lookup<'a>, spec: &SloSpec, step_us: u6
     add(&counting.encode_to_vec());
     add(&spec.method.to_le_bytes());
     if let Some(indicator) = &spec.indicator {
-        add(&IndicatorSpec { description: String::new(), ..*indicator.clone() }.encode_to_vec());
+        add(&without_remarks(indicator).encode_to_vec());
         add(&spec.calendar.clone().unwrap_or_default().encode_to_vec());
         add(&step_us.to_le_bytes());
         for source in queries(indicator).iter().filter_map(|(_, q)| source_in(get, q)) {
@@ -187,6 +187,17 @@ pub(super) fn fingerprint<'a>(get: &impl Lookup<'a>, spec: &SloSpec, step_us: u6
         }
     }
     hasher.finish()
+}
+
+/// The indicator without the fields that change no count.
+fn without_remarks(indicator: &IndicatorSpec) -> IndicatorSpec {
+    let mut kind = indicator.kind.clone();
+    if let Some(Kind::Ratio(RatioIndicator { good, bad, total, .. })) = &mut kind {
+        for query in [good, bad, total].into_iter().flatten() {
+            query.error_labels.clear();
+        }
+    }
+    IndicatorSpec { description: String::new(), kind }
 }
 
 /// Returns the feed for a ledger, and whether its counts still hold.

@@ -66,6 +66,20 @@ fn impossible_data_open_a_ticket_without_a_rule_and_errors_still_page() {
 }
 
 #[test]
+fn naming_an_error_label_keeps_the_counts() {
+    let mut world = healthy_world(spec());
+    let before = explain(&world, "web").window.good;
+    let mut indicator = requests();
+    if let Some(Kind::Ratio(RatioIndicator { bad: Some(bad), .. })) = &mut indicator.kind {
+        bad.error_labels.push("reason".to_owned());
+    }
+
+    world.put(vec![named("web", SloSpec { indicator: Some(Box::new(indicator)), ..spec() })]);
+
+    assert_eq!(explain(&world, "web").window.good, before);
+}
+
+#[test]
 fn impossible_data_do_not_page_although_missing_data_would() {
     let mut rules = slo::policy::workbook();
     rules.no_data.as_mut().expect("a rule").severity_text = "critical".to_owned();

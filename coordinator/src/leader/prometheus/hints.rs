@@ -8,6 +8,7 @@ use probity_resources::promql::Selector;
 use super::answer::{Failure, FailureKind, Found, Series};
 use super::grid::Grid;
 use super::idle::Pause;
+use super::labels::LabelCheck;
 use super::server::Server;
 
 /// The seconds of `{{.window}}` in an evaluated query, unless its targets are scraped rarely. It
@@ -29,6 +30,7 @@ pub(super) struct Hints {
     /// Set while the series of the total are missing.
     pub(super) pause: Option<Pause>,
     pub(super) seen: SeenSamples,
+    pub(super) labels: LabelCheck,
 }
 
 /// The time of the newest sample that each input of a plan has returned.

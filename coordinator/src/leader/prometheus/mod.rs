@@ -16,6 +16,7 @@ mod groups;
 mod hints;
 mod idle;
 mod impossible;
+mod labels;
 mod mending;
 mod pairs;
 mod pieces;

@@ -81,6 +81,10 @@ pub(super) async fn read(
         find_surplus(&mut reader, &piece, grid).await;
         cover_idle_time(&mut reader, &mut piece, grid, &mut hints).await;
     }
+    if purpose == Purpose::Present {
+        hints.labels.update(client, objective, range.until_us).await;
+        reader.remarks.impossible = hints.labels.error.clone().or(reader.remarks.impossible.take());
+    }
     let mut shared = empty_counts(objective, range);
     describe(&reader, &piece, grid, &mut shared).await.map_err(|f| f.text)?;
     // A rate is the mean of its window.

@@ -1,24 +1,26 @@
 //! Tries the queries of a change against their sources, before the change is applied.
 //!
-//! A query that the source cannot parse, and a bucket bound that does not exist, refuse the change.
-//! A source that fails and a query without series only give warnings, because both may be
-//! temporary. Resources that are stored as they are cause no queries.
+//! A query that the source cannot parse rejects the change, and so does a bucket bound or a label
+//! that does not exist. A source that fails and a query without series only give warnings, because
+//! both may be temporary. Resources that are stored as they are cause no queries.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use probity_coordinator_node::dates;
 use probity_core::slo::feed;
 use probity_core::{Key, Record, State};
 use probity_proto::text::{printable, shorten};
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
-use probity_resources::promql::{Counter, Query, Selector};
+use probity_resources::promql::{Counter, LabelUse, Query, Selector, label_uses};
 use probity_resources::{Parsed, ParsedResource, Problem};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::answer::{Failure, FailureKind, Series};
-use super::client::Client;
+use super::client::{Client, Purpose};
+use super::labels::{self, Presence, UnknownLabel};
 use super::plan::rate_as_counter;
 use super::{groups, trial_read};
 
@@ -56,6 +58,8 @@ struct Question {
     group_by: Vec<String>,
     /// For a query of a ratio: the resource and the path of its indicator, and its own field.
     of_ratio: Option<(String, &'static str)>,
+    /// For the good or bad events of a ratio: the labels that must exist.
+    label_uses: Vec<LabelUse>,
     /// A problem with only the place of the query.
     place: Problem,
 }
@@ -140,6 +144,7 @@ fn questions(parsed: &ParsedResource) -> Vec<Question> {
         needs_series,
         is_counter: None,
         of_ratio: None,
+        label_uses: Vec::new(),
         group_by: match &parsed.resource.spec {
             Some(Spec::Slo(slo)) => slo.group_by.clone(),
             _ => Vec::new(),
@@ -149,7 +154,7 @@ fn questions(parsed: &ParsedResource) -> Vec<Question> {
     let mut indicators: Vec<(String, &IndicatorSpec)> = Vec::new();
     if let Some(Spec::DataSource(_)) = &parsed.resource.spec {
         let source = parsed.resource.name.clone();
-        let query = MetricQuery { query: ANY_QUERY.to_owned(), source, connection: None };
+        let query = MetricQuery { query: ANY_QUERY.to_owned(), source, ..MetricQuery::default() };
         return vec![question("spec.connectionDetails.url", query, false)];
     } else if let Some(Spec::Sli(sli)) = &parsed.resource.spec {
         indicators.push(("spec".to_owned(), sli));
@@ -174,6 +179,9 @@ fn questions(parsed: &ParsedResource) -> Vec<Question> {
             if let Some(indicator_spec::Kind::Ratio(ratio)) = &indicator.kind {
                 question.is_counter = Some(ratio.counter);
                 question.of_ratio = Some((format!("{} {prefix}", parsed.resource.key()), field));
+                if field != "ratioMetric.total" {
+                    question.label_uses = label_uses(ratio);
+                }
             }
             found.push(question);
         }
@@ -301,6 +309,11 @@ impl Question {
                 return Ok(Some(unknown_bound(&selector, bound, bounds)));
             }
         }
+        if let Presence::Missing(UnknownLabel { message, hint }) =
+            self.find_labels(client, source).await?
+        {
+            return Ok(Some(Finding::Error { message, hint }));
+        }
         if !self.needs_series {
             for selector in query.selectors() {
                 let Some(metric) = selector.whole_metric() else { continue };
@@ -318,6 +331,17 @@ impl Question {
             }
         }
         Ok(self.doubt(&found.series).map(Finding::Warning))
+    }
+
+    async fn find_labels(
+        &self,
+        client: &Client,
+        source: &DataSourceSpec,
+    ) -> Result<Presence, Failure> {
+        let _turn = client.turn(&self.namespace, source, Purpose::Present).await?;
+        let server = client.open(&self.namespace, source).await?;
+        let now_us = jiff::Timestamp::now().as_microsecond() + dates::ahead_us();
+        labels::find(&server, &self.label_uses, now_us).await
     }
 
     /// A query whose series have the labels that the leader will see.

@@ -9,6 +9,7 @@ use super::client::{Client, Purpose};
 use super::grid::{Grid, floor};
 use super::groups::SharedRoster;
 use super::hints::Hints;
+use super::labels::LabelCheck;
 use super::plan::Objective;
 use super::reading::read;
 
@@ -40,7 +41,8 @@ pub(super) async fn warning(
     let until_us = floor(jiff::Timestamp::now().as_microsecond() + dates::ahead_us(), STEP_US);
     let range = Grid { from_us: until_us - LENGTH_US, until_us, step_us: STEP_US };
     let roster = SharedRoster::default();
-    let reading = read(client, &objective, &roster, range, Purpose::Present, Hints::default());
+    let hints = Hints { labels: LabelCheck::DONE, ..Hints::default() };
+    let reading = read(client, &objective, &roster, range, Purpose::Present, hints);
     let seen = reading.await.ok()?.counts.pop()?.impossible;
     Some(seen).filter(|seen| !seen.is_empty())
 }

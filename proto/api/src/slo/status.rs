@@ -151,7 +151,10 @@ impl Slo {
         Some(match (&self.source_error, self.progress_ppm) {
             (Some(error), _) => format!("no data: {error}"),
             (None, Some(ppm)) => progress_note(ppm),
-            (None, None) => "there is too little data".to_owned(),
+            (None, None) => match &self.stale {
+                Some(why) if self.unit != SloUnit::Runs => why.clone(),
+                Some(_) | None => "there is too little data".to_owned(),
+            },
         })
     }
 
@@ -240,8 +243,8 @@ impl Amounts {
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Budget {
-    /// True if there is too little data to determine what is left. The spent and the remaining
-    /// budget are then both 0.
+    /// True if there is too little data to determine what is left, or if the counts cannot be
+    /// right. The spent and the remaining budget are then both 0.
     pub unknown: bool,
     /// The whole budget, as the duration of a full outage. 0 for a composite.
     pub total_seconds: f64,

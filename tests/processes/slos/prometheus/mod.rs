@@ -2,6 +2,7 @@
 //! `apply`.
 
 mod idle;
+mod labels;
 mod past;
 mod present;
 mod server;

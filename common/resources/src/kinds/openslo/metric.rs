@@ -15,6 +15,8 @@ use crate::read::{self, At};
 const QUERY_KEYS: &[&str] = &["query", "promql"];
 const QUERY_OR_PROBE: &[&str] = &["query", "promql", "probe"];
 const QUERY_OPTIONS: &[&str] = &["url", "tenant"];
+/// Limit for `errorLabels`. A query selects its errors by one or two labels.
+const ERROR_LABELS_MAX: usize = 8;
 
 pub(super) enum Metric {
     Query(Box<MetricQuery>),
@@ -148,6 +150,9 @@ fields! {
         url: Option<String> = data_source::url(),
         /// With url: the tenant in Mimir, Cortex or Thanos.
         tenant: String = crate::credentials::tenant(),
+        /// For good, bad and raw: the labels that the metric has only on errors. The query may
+        /// select them, and error_type, although no series has them yet.
+        error_labels: Vec<String> = list_of(1..=ERROR_LABELS_MAX, "labels", text_like("reason")),
         /// A key of OpenSLO v1alpha. It has no effect, and gets a warning.
         _query_type: () = note(),
         /// A key of OpenSLO v1alpha. It has no effect, and gets a warning.
@@ -241,6 +246,7 @@ fn metric(
         (SourceType::Probe, true) => {
             source.here.warn_unused(errors, &["metricSourceRef"], "with a probe");
             spec.here.warn_unused(errors, QUERY_OPTIONS, "with a probe");
+            spec.here.warn_unused(errors, &["errorLabels"], "with a probe");
             return Some(Metric::Runs(spec.runs, spec.here));
         }
         (SourceType::Prometheus, false) => {
@@ -263,18 +269,19 @@ fn metric_query(
     errors: &mut ValidationErrors,
 ) -> MetricQuery {
     let query = if f.query.is_empty() { f.promql } else { f.query };
+    let error_labels = f.error_labels;
     if let Some(name) = &source.metric_source_ref {
         if let Err(message) = read::name(name) {
             let (path, place) = source.here.at().locate("metricSourceRef");
             errors.add_once(&path, place, &message, "");
         }
         f.here.warn_unused(errors, QUERY_OPTIONS, "beside metricSourceRef");
-        return MetricQuery { query, source: name.clone(), connection: None };
+        return MetricQuery { query, source: name.clone(), connection: None, error_labels };
     }
     if !f.here.has("url") {
         f.here.warn_unused(errors, &["tenant"], "without url");
     }
     let connection =
         f.url.map(|url| DataSourceSpec { url, tenant: f.tenant, ..DataSourceSpec::default() });
-    MetricQuery { query, source: String::new(), connection: connection.map(Box::new) }
+    MetricQuery { query, source: String::new(), connection: connection.map(Box::new), error_labels }
 }
