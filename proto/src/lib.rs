@@ -15,6 +15,7 @@ pub mod calendar_time;
 pub mod certificates;
 pub mod check;
 pub mod commands;
+pub mod credentials;
 pub mod docs;
 pub mod drill_mode;
 pub mod endpoint;

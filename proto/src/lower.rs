@@ -6,6 +6,7 @@ use std::fmt;
 
 use prost::Message;
 
+use crate::credentials::{Scope, hide_owned};
 use crate::expectations::{self, Place};
 use crate::http_options::RUN_ID;
 use crate::probe_kind::Template;
@@ -286,10 +287,10 @@ pub fn with_parameters(
     Ok(substitute(text, |name| parameters.get(name.strip_prefix("params.")?).cloned())?)
 }
 
-/// The kind of a check and its address or URL, for people.
+/// The kind of a check and its address or URL, for people. The URL shows no credentials.
 pub fn describe(kind: &CheckKind) -> (&'static str, String) {
     match &kind.kind {
-        Some(kind) => (kind.label(), kind.description().target_text()),
+        Some(kind) => (kind.label(), hide_owned(kind.description().target_text(), Scope::Urls)),
         None => ("unknown", String::new()),
     }
 }

@@ -7,6 +7,7 @@
 use std::io::{ErrorKind, IsTerminal, Write};
 use std::sync::{LazyLock, OnceLock};
 
+use probity_proto::credentials::{Scope, hide_owned};
 use probity_proto::text::{is_active, json_safe, printable};
 use probity_server::log;
 use serde_json::Value;
@@ -48,6 +49,11 @@ impl Line {
     pub(crate) fn trimmed(mut self) -> Line {
         self.0.truncate(self.0.trim_end().len());
         self
+    }
+
+    /// Hides the credentials in the line's URLs.
+    pub(crate) fn without_credentials(self) -> Line {
+        Line(hide_owned(self.0, Scope::Urls))
     }
 
     /// The text with its colour codes.
@@ -129,7 +135,8 @@ impl Table {
 
     pub(crate) fn row(&mut self, cells: impl IntoIterator<Item = String>) {
         // The cells are escaped here, because the escaped text decides the width of a column.
-        self.rows.push(cells.into_iter().map(|cell| printable(&cell).into_owned()).collect());
+        let shown = |cell| printable(&hide_owned(cell, Scope::Urls)).into_owned();
+        self.rows.push(cells.into_iter().map(shown).collect());
     }
 
     pub(crate) fn lines(&self) -> Vec<Line> {

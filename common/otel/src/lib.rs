@@ -15,7 +15,6 @@ mod partial_success;
 mod pausing_client;
 mod resource;
 mod scope;
-mod signed_urls;
 mod spans;
 pub mod work;
 
@@ -23,11 +22,12 @@ use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use opentelemetry::KeyValue;
 use opentelemetry::trace::{
     Link, SpanContext, SpanId, SpanKind, Status, TraceFlags, TraceId, TraceState,
 };
+use opentelemetry::{KeyValue, Value};
 use opentelemetry_sdk::trace::{SpanData, SpanEvents, SpanExporter, SpanLinks};
+use probity_proto::credentials::{self, Scope};
 
 pub use exporters::OtelError;
 use exporters::{Signal, duration, variable};
@@ -69,8 +69,14 @@ pub struct Span {
 
 impl Span {
     fn into_data(mut self) -> SpanData {
-        signed_urls::redact_attributes(&mut self.attributes);
-        let error = self.error.map(|text| signed_urls::redact(&text).unwrap_or(text));
+        for attribute in &mut self.attributes {
+            if let Value::String(text) = &attribute.value
+                && let Some(redacted) = redact(text.as_str())
+            {
+                attribute.value = redacted.into();
+            }
+        }
+        let error = self.error.map(|text| redact(&text).unwrap_or(text));
         let context = |trace: &str, span: &str| {
             let trace = TraceId::from_hex(trace).unwrap_or(TraceId::INVALID);
             let span = SpanId::from_hex(span).unwrap_or(SpanId::INVALID);
@@ -101,6 +107,15 @@ impl Span {
             status: error.map_or(Status::Unset, Status::error),
             instrumentation_scope: scope::of_spans(),
         }
+    }
+}
+
+/// Hides the credentials in URLs with the marker of the semantic conventions for `url.full`.
+/// Returns `None` if the text has none.
+fn redact(text: &str) -> Option<String> {
+    match credentials::replace(text, Scope::Urls, "REDACTED") {
+        Cow::Borrowed(_) => None,
+        Cow::Owned(redacted) => Some(redacted),
     }
 }
 

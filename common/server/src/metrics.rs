@@ -8,6 +8,7 @@ use std::fmt;
 use std::marker::PhantomData;
 
 use compact_str::CompactString;
+use probity_proto::credentials::hide_in_label;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, MetricEncoder, NoLabelSet, prometheus_text};
 pub use prometheus_client::metrics::MetricType;
@@ -148,13 +149,14 @@ impl Scrape {
     }
 
     /// Adds a metric with all its series. Each has the values of the labels in the order of the
-    /// definition. A series does not have a label whose value is `None`.
+    /// definition. A series does not have a label whose value is `None`. A label shows no
+    /// credential of a URL.
     pub fn add<'a, V: Value, const N: usize, L: Into<Option<&'a str>>>(
         &mut self,
         metric: &Metric<V, N>,
         series: impl IntoIterator<Item = ([L; N], V)>,
     ) {
-        let owned = |label: L| label.into().map(CompactString::from);
+        let owned = |label: L| label.into().map(|text| CompactString::from(hide_in_label(text)));
         let series = series.into_iter().map(|(labels, value)| (labels.map(owned), value)).collect();
         let mut registry = Registry::default();
         registry.register_collector(Box::new(Family { definition: metric.0, series }));

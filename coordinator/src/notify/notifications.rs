@@ -121,7 +121,7 @@ fn delivery_to(
     {
         *description += &format!("\n{hint}");
     }
-    Some(Delivery {
+    let delivery = Delivery {
         receiver: receiver.clone(),
         template: spec.template.clone().unwrap_or_default(),
         time_zone: spec.time_zone.clone(),
@@ -135,7 +135,8 @@ fn delivery_to(
         has_successor: successor.is_some_and(|newer| row.group == 0 || newer.resolved_at_us == 0),
         row,
         episode,
-    })
+    };
+    Some(delivery.without_credentials())
 }
 
 /// Returns the newest later episode of the same alert that was sent to the receiver of `row`.

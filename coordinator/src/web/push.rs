@@ -16,6 +16,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use probity_coordinator_node::Node;
 use probity_core::bounds::PUSH_MESSAGE_BYTES_MAX;
+use probity_proto::credentials;
 use probity_proto::text::is_active;
 use probity_proto::v1::{JobSignal, PushReport};
 use probity_rpc::redact::{self, HIDDEN};
@@ -229,6 +230,7 @@ fn parse_signal(suffix: &str) -> Option<(JobSignal, Option<i64>)> {
 fn message(exit_status: Option<i64>, body: &[u8], token: &str) -> String {
     let end = String::from_utf8_lossy(&body[body.len().saturating_sub(SEARCHED_BYTES)..]);
     let end = redact::for_log(&without_colours(&end)).replace(token, HIDDEN);
+    let end = credentials::hide(&end, credentials::Scope::Text);
     let words = end.split(|c: char| c.is_whitespace() || is_active(c)).filter(|w| !w.is_empty());
     let line = words.collect::<Vec<_>>().join(" ");
     let mut message = exit_status.map(|status| format!("exit status {status}")).unwrap_or_default();

@@ -7,6 +7,7 @@ use std::time::Duration;
 use http::{HeaderName, HeaderValue};
 use probity_otel::SpanIds;
 use probity_proto::certificates::first_expiry_s;
+use probity_proto::credentials;
 use probity_proto::secret_refs::is_credential_name;
 use probity_proto::secret_uses::SecretUses;
 use probity_proto::v1::{AddressFamily, CheckSpec, NetOptions, Reason, SeenCertificate};
@@ -178,6 +179,11 @@ impl<'c> Attempt<'c> {
         (duration, phases): Timed,
     ) -> RunResult {
         let outcome = outcome.map_err(|f| certificates::add_expired_client(&self.certificates, f));
+        if outcome.is_err() {
+            // The target can quote a key that the probe has in plain text.
+            let written = self.written.into_iter().flat_map(credentials::of_check);
+            written.for_each(|value| self.hidden.add(value));
+        }
         let mut certificates = certificates::to_report(&self.certificates, self.written);
         for one in certificates.iter_mut().filter(|one| !one.source.is_empty()) {
             one.source = self.hidden.text(std::mem::take(&mut one.source));

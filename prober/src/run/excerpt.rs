@@ -100,6 +100,8 @@ mod tests {
             ("<Code>NoSuchKey</Code>".to_owned(), "<Code>NoSuchKey</Code>"),
             ("bad key K9vTq2LmXw81!".to_owned(), "bad key [secret]!"),
             ("cut at K9vT\u{2026}".to_owned(), "cut at [secret]\u{2026}"),
+            ("db: user=app password=x1y".to_owned(), "db: user=app password=[secret]"),
+            ("<p><b>DB_PASSWORD</b><i>x1y</i>".to_owned(), "DB_PASSWORD [secret]"),
             ("PNG\0".to_owned(), ""),
         ] {
             assert_eq!(of(body, &hidden), excerpt);

@@ -2,6 +2,7 @@
 
 use http::header::{LOCATION, RETRY_AFTER, SERVER};
 use http::{HeaderMap, StatusCode};
+use probity_proto::credentials::bare_url;
 
 /// Enough for a product and its version.
 const SERVER_BYTES_MAX: usize = 24;
@@ -38,7 +39,7 @@ impl Trail {
         let server = headers.get(SERVER).map_or(&[][..], |value| value.as_bytes());
         self.server.iter_mut().zip(server).for_each(|(to, from)| *to = *from);
         if let Some(location) = headers.get(LOCATION).filter(|_| status.is_redirection()) {
-            self.redirect = without_credentials(&String::from_utf8_lossy(location.as_bytes()));
+            self.redirect = bare_url(&String::from_utf8_lossy(location.as_bytes()));
         }
     }
 
@@ -59,28 +60,5 @@ impl Trail {
     /// The `Server` header as text.
     pub(crate) fn server_text(&self) -> String {
         String::from_utf8_lossy(&self.server).trim_end_matches('\0').to_owned()
-    }
-}
-
-fn without_credentials(url: &str) -> String {
-    let url = url.split(['?', '#', ';']).next().unwrap_or_default();
-    let Some((scheme, rest)) = url.split_once("//") else { return url.to_owned() };
-    let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
-    format!("{scheme}//{}{path}", authority.rsplit('@').next().unwrap_or_default())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn redirect_loses_its_credentials() {
-        for (location, kept) in [
-            ("https://me:secret@sso.example/login?token=secret", "https://sso.example/login"),
-            ("/login;jsessionid=secret", "/login"),
-            ("//sso.example#secret", "//sso.example"),
-        ] {
-            assert_eq!(without_credentials(location), kept);
-        }
     }
 }

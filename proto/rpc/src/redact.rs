@@ -13,6 +13,8 @@
 //! escaped (see `unescape`). Fragments ("parts") of at least `PART_BYTES` bytes are found too,
 //! because messages truncate long values.
 //!
+//! Both then pass the text to `probity_proto::credentials`, which finds credentials by syntax.
+//!
 //! Crates such as `secrecy` do not solve this problem. They keep a program from printing a secret
 //! by mistake, but do not find secrets in text that comes from other systems.
 
@@ -26,9 +28,9 @@ use std::ops::Range;
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 
 use forms::{PART_BYTES, fold, grams};
+pub use probity_proto::credentials::HIDDEN;
+use probity_proto::credentials::{self, Scope};
 
-/// The text that replaces a secret.
-pub const HIDDEN: &str = "[secret]";
 /// A secret of up to this many bytes counts as short. A short secret can occur in ordinary words,
 /// as `ok` does in `look`. So it is redacted only where a message seems to quote it:
 ///
@@ -228,13 +230,18 @@ impl Redactor {
         self.secrets().is_empty()
     }
 
-    /// Replaces the secrets in a text.
+    /// Whether a text contains one of the secrets.
+    pub fn is_in(&self, text: &str) -> bool {
+        matches!(hide(text, &self.secrets()), Cow::Owned(_))
+    }
+
+    /// Replaces the secrets in a text, and the values that the text itself calls credentials.
     pub fn text(&self, text: String) -> String {
         let hidden = match hide(&text, &self.secrets()) {
             Cow::Borrowed(_) => None,
             Cow::Owned(hidden) => Some(hidden),
         };
-        hidden.unwrap_or(text)
+        credentials::hide_owned(hidden.unwrap_or(text), Scope::Text)
     }
 }
 
@@ -282,11 +289,14 @@ fn note(value: &str) -> Arc<Secret> {
 }
 
 /// Redacts `text` before it is logged or printed to the terminal. Every secret that this process
-/// has used recently is replaced with `[secret]`.
+/// has used recently is replaced with `[secret]`, and so is each credential in a URL.
 pub fn for_log(text: &str) -> Cow<'_, str> {
     let secrets: Vec<Arc<Secret>> =
         known().secrets.values().map(|(secret, _)| secret.clone()).collect();
-    hide(text, &secrets)
+    match hide(text, &secrets) {
+        Cow::Borrowed(text) => credentials::hide(text, Scope::Urls),
+        Cow::Owned(text) => credentials::hide_owned(text, Scope::Urls).into(),
+    }
 }
 
 /// A writer for log lines that replaces secrets. Each write must consist of whole lines, as those

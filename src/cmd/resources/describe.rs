@@ -66,7 +66,11 @@ pub(crate) async fn describe(api: &mut Api, args: NameArgs, format: Format) -> O
     let value = lookup::read(api, &name).await?;
     let lines = if is_for_people { description(api, &name, &value).await? } else { None };
     match lines {
-        Some(lines) => print_lines(&lines),
+        // The id in the link to a game day's trace looks like a key.
+        Some(lines) if name.kind == Kind::GameDay => print_lines(&lines),
+        Some(lines) => {
+            print_lines(&Vec::from_iter(lines.into_iter().map(Line::without_credentials)))
+        }
         None if format == Format::Json => print_json(&value),
         None => print_yaml(&value),
     }

@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::BoundHistogram;
+use probity_proto::credentials::hide_in_label;
 
 use super::gauges::{Measured, seconds};
 use super::group::{Count, Group};
@@ -146,7 +147,7 @@ impl Check {
 
     fn labels(&self, kind: &'static str) -> Vec<KeyValue> {
         vec![
-            KeyValue::new("probity.check", self.name.clone()),
+            KeyValue::new("probity.check", hide_in_label(&self.name).into_owned()),
             KeyValue::new("probity.kind", kind),
             KeyValue::new("probity.prober", self.prober.clone()),
         ]

@@ -2,6 +2,7 @@
 //! such as "a check is down", gets a limited number of lines.
 
 use probity_api::Problem;
+use probity_proto::credentials::{Scope, hide_owned};
 
 /// The cluster status lists at most this many problems of each kind. Further problems are only
 /// counted. Otherwise a large outage would add a line for every affected prober or check.
@@ -21,11 +22,17 @@ impl FirstLines {
             self.left += 1;
             return;
         }
-        let line = line().into();
+        let line = without_credentials(line().into());
         if !is_listed(&self.lines, &line) {
             self.lines.push(line);
         }
     }
+}
+
+/// The name of a check can contain the URL of its target.
+fn without_credentials(mut problem: Problem) -> Problem {
+    problem.message = hide_owned(problem.message, Scope::Urls);
+    problem
 }
 
 fn is_listed(listed: &[Problem], new: &Problem) -> bool {
@@ -39,7 +46,7 @@ pub(crate) struct Found(pub(crate) Vec<Problem>);
 
 impl Found {
     pub(crate) fn add(&mut self, text: String) {
-        self.0.push(text.into());
+        self.0.push(without_credentials(text.into()));
     }
 
     pub(crate) fn first(&mut self, of_sort: FirstLines, more: &str) {
@@ -71,7 +78,7 @@ impl Found {
         let mut all = all.into_iter();
         let mut listed = 0;
         for item in all.by_ref() {
-            let line = text(item).into();
+            let line = without_credentials(text(item).into());
             if is_listed(&self.0, &line) {
                 continue;
             }

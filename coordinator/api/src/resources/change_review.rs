@@ -12,6 +12,7 @@ use probity_api::{ChangeReview, PageLoss, ReviewRow};
 use probity_core::review::{
     Difference, Doubt, Findings, Gap, Loss, Notified, Outlook, Subject, Way,
 };
+use probity_proto::credentials::hide_in_label;
 use probity_proto::text::shorten;
 use probity_proto::units::SECOND_US;
 use probity_proto::{ResourceKind, times, zone};
@@ -136,7 +137,7 @@ fn name(subject: &Subject, usual_namespace: &str) -> String {
     let mut text =
         if *kind == ResourceKind::Probe.name() { name.clone() } else { format!("{kind} {name}") };
     if !target.is_empty() {
-        text += &format!("/{target}");
+        text += &format!("/{}", hide_in_label(target));
     }
     if namespace != usual_namespace {
         text += &format!(" in {namespace}");

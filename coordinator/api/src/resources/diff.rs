@@ -1,29 +1,25 @@
 //! The line diff that `probity diff` shows.
 
+use probity_proto::ResourceKind;
 use probity_proto::v1::ResourceKey;
 use serde_json::Value;
 use similar::{Algorithm, capture_diff_slices};
+
+use super::hidden_fields;
 
 /// Limit for the work of comparing the changed parts of two documents, in pairs of an old and a new
 /// line. A document may have 100,000 lines. Beyond this limit, the diff shows the whole old part as
 /// removed and the whole new part as added.
 const PAIRS_MAX: usize = 1_000_000;
 
+/// A line of a document. The diff compares the first text, and shows the second, which has no
+/// credentials. So a line is also marked if only its hidden value changes.
+type Line = (String, String);
+
 /// The line diff of two JSON documents, formatted with one value per line.
 pub fn diff(key: &ResourceKey, old: &str, new: &str) -> String {
-    let pretty = |text: &str| -> Vec<String> {
-        let value: Value = serde_json::from_str(text).unwrap_or_default();
-        if text.is_empty() {
-            Vec::new()
-        } else {
-            serde_json::to_string_pretty(&value)
-                .unwrap_or_default()
-                .lines()
-                .map(str::to_owned)
-                .collect()
-        }
-    };
-    let (old, new) = (pretty(old), pretty(new));
+    let kind = ResourceKind::from_name(&key.kind).unwrap_or(ResourceKind::Probe);
+    let [old, new] = [old, new].map(|text| lines(kind, text));
     let mut out =
         format!("--- {}/{} (live)\n+++ {}/{} (files)\n", key.kind, key.name, key.kind, key.name);
     // Most lines at both ends are equal, so only the middle is compared.
@@ -31,8 +27,8 @@ pub fn diff(key: &ResourceKey, old: &str, new: &str) -> String {
     let (old_rest, new_rest) = (&old[before..], &new[before..]);
     let after =
         old_rest.iter().rev().zip(new_rest.iter().rev()).take_while(|(a, b)| a == b).count();
-    let mut push_lines = |mark: char, lines: &[String]| {
-        lines.iter().for_each(|line| out.extend([mark.to_string().as_str(), line, "\n"]))
+    let mut push_lines = |mark: char, lines: &[Line]| {
+        lines.iter().for_each(|(_, shown)| out.extend([mark.to_string().as_str(), shown, "\n"]))
     };
     push_lines(' ', &old[..before]);
     diff_middle(
@@ -44,7 +40,18 @@ pub fn diff(key: &ResourceKey, old: &str, new: &str) -> String {
     out
 }
 
-fn diff_middle(old: &[String], new: &[String], push_lines: &mut impl FnMut(char, &[String])) {
+fn lines(kind: ResourceKind, document: &str) -> Vec<Line> {
+    if document.is_empty() {
+        return Vec::new();
+    }
+    let mut value: Value = serde_json::from_str(document).unwrap_or_default();
+    let compared = format!("{value:#}");
+    hidden_fields::hide(kind, "", &mut value);
+    let shown = format!("{value:#}");
+    compared.lines().map(str::to_owned).zip(shown.lines().map(str::to_owned)).collect()
+}
+
+fn diff_middle(old: &[Line], new: &[Line], push_lines: &mut impl FnMut(char, &[Line])) {
     if old.len().saturating_mul(new.len()) > PAIRS_MAX {
         push_lines('-', old);
         push_lines('+', new);
@@ -105,6 +112,16 @@ mod tests {
             Some("+1"),
             "a new document"
         );
+    }
+
+    #[test]
+    fn line_is_marked_if_only_its_hidden_value_changes() {
+        let [old, new] = ["k1", "k2"].map(|key| serde_json::json!([format!("/a?token={key}")]));
+
+        let text = changed(&old, &new);
+
+        let line = "  \"/a?token=(hidden)\"";
+        assert!(text.ends_with(&format!(" [\n-{line}\n+{line}\n ]\n")), "{text}");
     }
 
     /// Compares two documents of 100,000 lines each. They have 10,000,000,000 pairs of lines.

@@ -2,3 +2,4 @@
 
 pub mod change_review;
 pub(crate) mod diff;
+mod hidden_fields;

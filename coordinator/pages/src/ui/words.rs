@@ -2,6 +2,7 @@
 
 use jiff::Timestamp;
 use probity_api::Series;
+use probity_proto::credentials::{Scope, hide};
 use probity_proto::text::printable;
 use probity_proto::times::SECOND_US;
 use probity_proto::v1::Reason;
@@ -11,11 +12,12 @@ use probity_proto::{percent, times};
 const NO_BREAK: &str = "\u{a0}";
 const UNITS: [&str; 9] = ["ms", "s", "min", "h", "d", "%", "µs", "probers", "zones"];
 
-/// Prepares an external text for display. Escapes control characters, joins a number and its unit
-/// with a non-breaking space, and turns a reason like `connect_refused` into `connect refused`.
+/// Prepares an external text for display. Hides credentials in URLs, escapes control characters,
+/// joins a number and its unit with a non-breaking space, and turns a reason like `connect_refused`
+/// into `connect refused`.
 pub(crate) fn text(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
-    for (i, word) in printable(text).split(' ').enumerate() {
+    for (i, word) in printable(&hide(text, Scope::Urls)).split(' ').enumerate() {
         let bare = word.trim_matches(['(', ',', '.', ';', ':', ')']);
         let follows_number = out.ends_with(|c: char| c.is_ascii_digit());
         let space = if UNITS.contains(&bare) && follows_number { NO_BREAK } else { " " };

@@ -8,6 +8,7 @@ use std::sync::{Arc, LazyLock};
 use probity_core::fleet::trials::{self, Plan, PlannedRun};
 use probity_core::{State, resource_key};
 use probity_proto::check::CheckName;
+use probity_proto::credentials::bare_url;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::trial_result::Outcome;
 use probity_proto::v1::*;
@@ -35,7 +36,7 @@ impl OperatorService {
         let admitted = self.admit_to(&request, &request.get_ref().namespace).await?;
         let ProposeProbeRequest { namespace, target } = request.into_inner();
         let subject = Subject::parse(target.trim()).map_err(Status::invalid_argument)?;
-        let targets = vec![without_credentials(subject.url())];
+        let targets = vec![bare_url(subject.url())];
         let record =
             RecordTrial { namespace: namespace.clone(), targets, ..RecordTrial::default() };
         let planned = self.node.query(move |state, _| plan_look(state, &namespace, &subject));
@@ -97,8 +98,7 @@ impl OperatorService {
         mut record: RecordTrial,
         plan: Plan,
     ) -> Result<TrialReply, Status> {
-        let targets: BTreeSet<_> =
-            plan.runs.iter().map(|run| without_credentials(&target_of(run))).collect();
+        let targets: BTreeSet<_> = plan.runs.iter().map(|run| bare_url(&target_of(run))).collect();
         record.targets.extend(targets);
         let _permit = self.begin_trial(admitted, record).await?;
         let mut asked = Vec::new();
@@ -167,13 +167,4 @@ fn plan_look(
 
 fn target_of(run: &PlannedRun) -> String {
     run.spec.kind.as_ref().map(|kind| lower::describe(kind).1).unwrap_or_default()
-}
-
-/// Removes the user, the password and the query from an address, which need not be valid. A pasted
-/// address can hold a secret there (rule R11).
-fn without_credentials(target: &str) -> String {
-    let address = target.split(['?', '#']).next().unwrap_or_default();
-    let (scheme, rest) = address.split_at(address.find("://").map_or(0, |at| at + "://".len()));
-    let (authority, path) = rest.split_at(rest.find(['/', '\\']).unwrap_or(rest.len()));
-    [scheme, authority.rsplit('@').next().unwrap_or_default(), path].concat()
 }

@@ -235,7 +235,7 @@ fn without_secrets(
     mut note: String,
 ) -> Result<(Vec<Target>, String), String> {
     let found = targets.len();
-    let shows_none = |text: &String| hidden.text(text.clone()) == *text;
+    let shows_none = |text: &String| !hidden.is_in(text);
     targets.retain(|t| [&t.key, &t.address].into_iter().chain(t.labels.values()).all(shows_none));
     let left_out = found - targets.len();
     if left_out > 0 {

@@ -8,6 +8,7 @@ use jiff::Timestamp;
 use probity_coordinator_api::rfc3339;
 use probity_coordinator_node::clock::wall_us;
 use probity_coordinator_node::dates;
+use probity_proto::credentials::hide_in_label;
 use probity_proto::text::printable_lines;
 use probity_proto::v1::{AlertmanagerReceiver, EpisodeRecord};
 use serde_json::{Value, json};
@@ -80,6 +81,7 @@ impl Kind for AlertmanagerReceiver {
 /// because routes in a newer Alertmanager can rely on them.
 pub(crate) fn labels(episode: &EpisodeRecord) -> BTreeMap<String, String> {
     let mut labels = episode.labels.clone();
+    labels.values_mut().for_each(|value| *value = hide_in_label(value).into_owned());
     for name in &episode.inherited_labels {
         let mut plain = name.replace(|c: char| !c.is_ascii_alphanumeric(), "_");
         if plain.starts_with(|c: char| c.is_ascii_digit()) {

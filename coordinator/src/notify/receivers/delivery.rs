@@ -3,6 +3,7 @@
 use data_encoding::HEXLOWER;
 use probity_core::alerting::outbox::name_at_pager;
 use probity_core::alerting::words::{Words, firing_word};
+use probity_proto::credentials::{self, Scope, hide_in_label, hide_owned};
 use probity_proto::severity;
 use probity_proto::v1::receiver_spec::Receiver;
 use probity_proto::v1::*;
@@ -65,6 +66,22 @@ impl Event {
 }
 
 impl Delivery {
+    /// Hides the credentials in URLs, such as the key of a target. The links of the owner stay.
+    pub(crate) fn without_credentials(mut self) -> Delivery {
+        for label in self.episode.labels.values_mut().chain([&mut self.episode.slo]) {
+            *label = hide_in_label(label).into_owned();
+        }
+        let words = &mut self.words;
+        let annotations = words.annotations.iter_mut().filter(|(name, _)| !name.ends_with("_url"));
+        let mut texts = vec![&mut words.headline, &mut words.summary, &mut words.heading];
+        texts.extend([&mut words.label, &mut words.next_step]);
+        texts.extend(words.still_failing.iter_mut().chain(&mut words.finding));
+        texts.extend(words.facts.iter_mut().map(|fact| &mut fact.text));
+        texts.extend(annotations.map(|(_, text)| text));
+        texts.into_iter().for_each(hide_credentials);
+        self
+    }
+
     pub(super) fn event(&self) -> Event {
         match self.row.notice() {
             _ if self.row.resolved => Event::Resolved,
@@ -132,14 +149,19 @@ impl Delivery {
     }
 }
 
+/// Hides the credentials in the URLs of a text.
+pub(super) fn hide_credentials(text: &mut String) {
+    *text = hide_owned(std::mem::take(text), Scope::Urls);
+}
+
 /// Returns a hash in hex.
 pub(super) fn hash(text: &str) -> String {
     HEXLOWER.encode(&digest(&SHA256, text.as_bytes()).as_ref()[..16])
 }
 
 /// Returns the key of a notification at a pager: `CLUSTER/NAME`. The name can be long, because it
-/// may contain a target's URL. If the key exceeds `bytes_max`, it is shortened to
-/// `CLUSTER/NAMESPACE/RULE#NUMBER`, or to `CLUSTER/NAMESPACE#GROUP`.
+/// may contain a target's URL. If the key exceeds `bytes_max` or has a credential, it is shortened
+/// to `CLUSTER/NAMESPACE/RULE#NUMBER`, or to `CLUSTER/NAMESPACE#GROUP`.
 ///
 /// The cluster's id keeps two clusters apart that notify the same service. An episode from before
 /// command version 2 has none, and keeps the key that the receiver knows.
@@ -155,7 +177,7 @@ pub(crate) fn key(row: &OutboxRecord, episode: &EpisodeRecord, bytes_max: usize)
     };
     let slash = if cluster_id.is_empty() { "" } else { "/" };
     match format!("{cluster_id}{slash}{}", name_at_pager(row)) {
-        long if long.len() <= bytes_max => long,
+        long if long.len() <= bytes_max && credentials::find(&long, Scope::Urls).is_empty() => long,
         _ => format!("{cluster_id}{slash}{short}"),
     }
 }

@@ -13,7 +13,7 @@ use probity_core::alerting::words;
 use probity_proto::text::{printable, shorten};
 use probity_proto::v1::{Ending, EpisodeRecord, OutboxRecord};
 
-use super::delivery::{Delivery, Event, hash};
+use super::delivery::{Delivery, Event, hash, hide_credentials};
 use super::other_errors::{self, error_of};
 use super::texts::{Texts, join_lines, late_note, reminder_prefix, route_notes};
 use super::titles::{self, Subject};
@@ -92,6 +92,14 @@ impl Notification {
         }
         if let Some(group) = self.group() {
             texts.footer += &format!(", {group}");
+        }
+        // These texts name subjects by their stored keys.
+        hide_credentials(&mut texts.footer);
+        if count > 1 {
+            let named = [&mut texts.title, &mut texts.heading, &mut texts.text];
+            let annotations = texts.annotations.iter_mut();
+            let copies = annotations.filter(|(name, _)| !name.ends_with("_url"));
+            named.into_iter().chain(copies.map(|(_, text)| text)).for_each(hide_credentials);
         }
         texts
     }

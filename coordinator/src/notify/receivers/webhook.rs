@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use probity_coordinator_api::rfc3339;
+use probity_proto::credentials::hide_in_label;
 use probity_proto::v1::WebhookReceiver;
 use probity_resources::chat::{Answers, FORM, Format};
 use probity_resources::template::render_body;
@@ -89,12 +90,13 @@ fn cloud_event(delivery: &Delivery, texts: &Texts) -> Value {
     let (episode, word) = (&delivery.episode, delivery.event().word());
     let mut data = json!({
         "status": word,
-        "episode": episode.id,
+        "episode": hide_in_label(&episode.id),
         "labels": episode.labels,
         "annotations": texts.annotations,
         "startsAt": rfc3339(episode.fired_at_us),
     });
-    let (mut id, mut at_us) = (format!("{}/{word}", episode.id), episode.fired_at_us);
+    let (mut id, mut at_us) =
+        (format!("{}/{word}", hide_in_label(&episode.id)), episode.fired_at_us);
     match delivery.event() {
         Event::Firing | Event::Acknowledged | Event::Unacknowledged => {}
         Event::Reminder => {

@@ -7,9 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use probity_core::review::{Findings, Subject};
 use probity_proto::ResourceKind as Kind;
-use probity_proto::secret_refs::{is_credential, is_credential_name};
 use probity_proto::text::{printable, shorten};
 use serde_json::Value;
+
+use crate::resources::hidden_fields;
 
 const VALUE_CHARS_MAX: usize = 200;
 /// Fields of all kinds that identify or describe a resource.
@@ -17,8 +18,6 @@ const DESCRIPTIVE: &str = "apiVersion kind metadata.name metadata.namespace meta
                            metadata.annotations.probity/namespace spec.description";
 /// The fields of a probe by which an Alertmanager can route.
 const ALERT_LABELS: &str = "metadata.labels spec.alerts.name spec.alerts.severity";
-/// The fields below which users choose the names.
-const NAMED_BY_USERS: &str = "annotations form headers json labels metadata parameters";
 
 /// A field with its old and new value, as the review shows them.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -186,50 +185,9 @@ fn items(value: &Value) -> &[Value] {
 
 fn shown(kind: Kind, path: &str, value: Option<&Value>) -> String {
     let Some(value) = value else { return "(not set)".to_owned() };
-    let mut text = plain(value);
-    if may_be_credential(path, value) {
-        return "(hidden)".to_owned();
-    }
-    // The rest of a webhook's URL is often its credential.
-    if kind == Kind::Receiver
-        && let Some((scheme, rest)) = text.split_once("://")
-        && let Some((host, _)) = rest.split_once(['/', '?'])
-    {
-        text = format!("{scheme}://{host}/...");
-    }
-    shorten(&printable(&hide_parameters(&text)), VALUE_CHARS_MAX)
-}
-
-/// Hides the credentials in the query of a URL, or in a body of the form `a=1&b=2`.
-fn hide_parameters(text: &str) -> String {
-    let hide = |part: &str| {
-        let pair = part.trim_end_matches(['?', '&']);
-        match pair.split_once('=') {
-            Some((name, value)) if is_credential(name, value) => {
-                format!("{name}=(hidden){}", &part[pair.len()..])
-            }
-            Some(_) | None => part.to_owned(),
-        }
-    };
-    text.split_inclusive(['?', '&']).map(hide).collect()
-}
-
-/// A review is often posted in public, so it hides such a value. Of Probity's own fields only the
-/// innermost counts: `auth.basic.username` is not a credential.
-fn may_be_credential(path: &str, value: &Value) -> bool {
-    let keys = Vec::from_iter(path.split('.').filter_map(|part| part.split('[').next()));
-    let has_user_names = |key: &&str| NAMED_BY_USERS.split(' ').any(|field| field == *key);
-    let mut user_names = keys.iter().copied().skip_while(|key| !has_user_names(key));
-    let last = keys.last().copied().unwrap_or_default();
-    if last == "secretRef" || is_listed(path, "spec.targets.key") {
-        return false;
-    }
-    user_names.any(is_credential_name)
-        || match value {
-            Value::String(_) => is_credential_name(last),
-            Value::Array(_) | Value::Object(_) => is_credential_name(&value.to_string()),
-            Value::Null | Value::Bool(_) | Value::Number(_) => false,
-        }
+    let mut value = value.clone();
+    hidden_fields::hide(kind, path, &mut value);
+    shorten(&printable(&plain(&value)), VALUE_CHARS_MAX)
 }
 
 #[cfg(test)]
@@ -298,12 +256,15 @@ mod tests {
             ("spec.http.json.passcode", json!(1234), true),
             ("spec.http.json.auth.id", json!("a"), true),
             ("spec.http.json[0]", json!({"password": "a"}), true),
+            ("spec.http.body", json!(r#"{"user": "a", "password": "b"}"#), true),
+            ("spec.targets", json!(["http://a.test/", "http://a.test/?token=b"]), true),
             ("spec.http.form.keyword", json!("a"), false),
             ("spec.http.headers.X-Key.secretRef", json!("a"), false),
             ("spec.http.auth.basic.username", json!("a"), false),
             ("spec.targets[0].key", json!("a"), false),
         ] {
-            assert_eq!(shown(Kind::Probe, path, Some(&value)) == "(hidden)", is_hidden, "{path}");
+            let text = shown(Kind::Probe, path, Some(&value));
+            assert_eq!(text.contains("(hidden)"), is_hidden, "{path}");
         }
     }
 

@@ -6,6 +6,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use probity_proto::credentials::bare_url;
 use probity_proto::lower;
 use probity_proto::reason::Class;
 use probity_proto::v1::alert_evidence::{Burn, Certificate, Down, Problem, Slow, certificate};
@@ -397,8 +398,5 @@ pub(crate) fn address(check: &CheckRecord) -> String {
         return String::new();
     };
     let (_, address) = lower::describe(kind);
-    let Some((scheme, rest)) = address.split_once("://") else { return address };
-    let rest = rest.split(['?', '#']).next().unwrap_or_default();
-    let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
-    format!("{scheme}://{}{path}", authority.rsplit('@').next().unwrap_or_default())
+    if address.contains("://") { bare_url(&address) } else { address }
 }

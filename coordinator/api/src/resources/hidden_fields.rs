@@ -1,0 +1,79 @@
+//! Hides the credentials in the document of a resource, for reviews and diffs.
+//!
+//! Both are often posted in public. Only single values change, so the document keeps its lines.
+
+use probity_proto::ResourceKind as Kind;
+use probity_proto::credentials::{self, Scope, has_key};
+use probity_proto::secret_refs::{is_credential, is_credential_name};
+use serde_json::Value;
+
+const HIDDEN: &str = "(hidden)";
+/// The fields below which users choose the names.
+const NAMED_BY_USERS: &str = "annotations form headers json labels metadata parameters";
+/// The fields whose text a probe sends.
+const SENT: [&str; 2] = ["body", "send"];
+/// The fields that only resemble credentials by their names.
+const PUBLIC: [&str; 2] = ["secretRef", "tokenUrl"];
+
+/// Hides the credentials in `value`, which stands at a `path` such as `spec.targets[0]`.
+pub(super) fn hide(kind: Kind, path: &str, value: &mut Value) {
+    let mut keys = Vec::from_iter(path.split('.').filter_map(|part| part.split('[').next()));
+    hide_below(kind, &mut keys, value);
+}
+
+fn hide_below<'v>(kind: Kind, keys: &mut Vec<&'v str>, value: &'v mut Value) {
+    if is_credential_field(keys, value) {
+        *value = HIDDEN.into();
+        return;
+    }
+    match value {
+        Value::Array(items) => {
+            for item in items {
+                hide_below(kind, keys, item);
+            }
+        }
+        Value::Object(fields) => {
+            for (key, field) in fields {
+                keys.push(key.as_str());
+                hide_below(kind, keys, field);
+                keys.pop();
+            }
+        }
+        Value::String(text) => *text = hide_in_text(kind, keys, text),
+        Value::Null | Value::Bool(_) | Value::Number(_) => {}
+    }
+}
+
+/// Of Probity's own fields only the innermost counts: `auth.basic.username` is not a credential.
+fn is_credential_field(keys: &[&str], value: &Value) -> bool {
+    let has_user_names = |key: &&str| NAMED_BY_USERS.split(' ').any(|field| field == *key);
+    let mut user_names = keys.iter().copied().skip_while(|key| !has_user_names(key));
+    let last = keys.last().copied().unwrap_or_default();
+    if PUBLIC.contains(&last) || last == "key" && keys.contains(&"targets") {
+        return false;
+    }
+    match value {
+        Value::String(text) => {
+            // A parameter can end up in any field, whatever its name.
+            keys.contains(&"parameters") && has_key(text)
+                || user_names.chain([last]).any(|name| is_credential(name, text))
+        }
+        Value::Number(_) => user_names.any(is_credential_name),
+        Value::Null | Value::Bool(_) | Value::Array(_) | Value::Object(_) => false,
+    }
+}
+
+fn hide_in_text(kind: Kind, keys: &[&str], text: &str) -> String {
+    let is_sent = keys.last().is_some_and(|last| SENT.contains(last));
+    let scope = if is_sent { Scope::Request } else { Scope::Text };
+    let text = credentials::replace(text, scope, HIDDEN);
+    // The rest of a webhook's URL is often its credential.
+    if kind == Kind::Receiver
+        && let Some((scheme, rest)) = text.split_once("://")
+        && scheme.bytes().all(|byte| byte.is_ascii_alphabetic())
+        && let Some((host, _)) = rest.split_once(['/', '?'])
+    {
+        return format!("{scheme}://{host}/...");
+    }
+    text.into_owned()
+}

@@ -1,0 +1,134 @@
+use super::*;
+
+/// Checks lines in which each credential stands between `«` and `»`.
+fn assert_hidden(scope: Scope, lines: &[&str]) {
+    for line in lines {
+        let parts = line.split(['«', '»']).enumerate();
+        let expected: String =
+            parts.map(|(index, part)| if index % 2 == 0 { part } else { HIDDEN }).collect();
+
+        assert_eq!(hide(&line.replace(['«', '»'], ""), scope), expected);
+        assert_eq!(hide(&expected, scope), expected, "a hidden text stays as it is");
+    }
+}
+
+#[test]
+fn credentials_in_urls_are_hidden() {
+    let lines = [
+        "https://a.test/b?keyword=shoes&api_key=«k1»&page=2#top",
+        "https://a.test/b;jsessionid=«A1»/c?q=1#access_token=«k2»&state=x",
+        "https://a.test/?a=1&code=«Qm7xT2-vLp9Rk4_Wz8Hc3Nf6==»",
+        "https://a.test/?«3f9a0c7be1d24a58b6e0c9d7f1a2b3c4»",
+        "https://a.test/login?next=«/cart?token=abc»&a=1",
+        "redirected to \"/?a&X-Amz-Signature=«f00»&sig=«x%2F»\" twice",
+        "error for url (http://a.test/ü?token=«é»): refused",
+        "shop/feeds/http://a.test/?token=«abc» is down",
+        "postgres://app:«x1y»@db/shop and redis://:«p@ss»@cache:6379",
+        "https://«ghp_abc»@git.test/a, http://me:«hu/s#h»@a.test",
+        "invalid IP address \"me:«hush»@192.0.2.1:53\"",
+    ];
+
+    assert_hidden(Scope::Urls, &lines);
+    assert_hidden(Scope::Text, &lines);
+}
+
+#[test]
+fn credentials_on_error_pages_are_hidden() {
+    assert_hidden(
+        Scope::Text,
+        &[
+            "cannot connect: host=db user=app password=«swordfish» dbname=shop",
+            "Server=db;User Id=sa;Password=«a&b/c»;Encrypt=true",
+            "jdbc:sqlserver://db;user=sa;password=«x1y»",
+            r#"{"user": "app", "password": "«a \"b\" c»", "passcode": «123456», "port": 5432}"#,
+            r#"body is "{\"client_secret\":\"«x1y»\"}", want ok"#,
+            "{&quot;apiKey&quot;: &quot;«x1y»&quot;}",
+            r#"{"token": "«cut in the mid»"#,
+            "db:\n  password: «swordfish»\n  token: «abc»\n  port: 5432",
+            "login failed with password: «Hn42Zq81», retrying",
+            "Array ( [db_password] => «x1y» ) ['secret' => '«x1y»']",
+            "DB_PASSWORD '«x y»' APP_KEY «base64:Zm9v» DEBUG True",
+            "+ PGPASSWORD='«x y»' psql; cli --password «hush»",
+            "<password>«x1y»</password>",
+            "Authorization: Bearer «x1y»\r\nCookie: «a=1; sid=2»\r\nAccept: */*",
+            "sent Basic «bWU6aHVzaA==» and Bearer «eyJhbGci.eyJzdWIi.c2ln»",
+            "Content-Disposition: form-data; name=\"password\"\r\n\r\n«hush»\r\n--x--",
+        ],
+    );
+}
+
+#[test]
+fn request_has_credentials_under_further_names() {
+    assert_hidden(
+        Scope::Request,
+        &["key=«abc»&keyword=shoes&pass=«hush»", r#"{"auth":"«abc»"}"#, "AUTH «me hush»\r\n"],
+    );
+}
+
+#[test]
+fn ordinary_texts_stay_as_they_are() {
+    for text in [
+        "502 Bad Gateway nginx/1.25.3",
+        "FATAL: password authentication failed for user \"app\"",
+        "Access denied for user 'app'@'10.0.0.1' (using password: YES)",
+        "invalid token: signature has expired",
+        "SyntaxError: Unexpected token: '<' at position 0",
+        "Missing API key. Forgot your password? Token: expired",
+        r#"{"error":"invalid_token","token_type":"Bearer","token":null,"tokens":1500}"#,
+        r#"{"password":["is too short"],"token":"This field is required.","key":"user:17"}"#,
+        "WWW-Authenticate: Bearer realm=\"shop\", error=\"invalid_token\"",
+        "Basic authentication is required; send Authorization: Bearer TOKEN",
+        "duplicate key value violates unique constraint: Key (id)=(7), cache_key=home",
+        "<Code>NoSuchKey</Code><Key>logo.png</Key>",
+        "<label>Password:</label><input name=\"password\" type=\"password\">",
+        "cannot read secret shop-token: /srv/secrets/shop-token is empty",
+        "exit status 3: [secret]: db1 is full",
+        "DB_PASSWORD is not set, PWD=/srv/shop",
+        "at auth::Token::parse (token.rs:17), if token == other",
+        "no token from http://127.0.0.1:81/token: status 401",
+        "request 5d1c7e0a-93b4-4f6e-a2d8-0c7b1e9f3a46 failed at 12:30:01",
+        "write to mailto:anna@shop.example, or pull shop:1.2@sha256:3f9a0c7b",
+        "postgres://app@db:5432/shop http://[::1]:80/@anna https://a.test:8443/@anna",
+        "https://a.test/?code=200&q=getUserAccountDetails&page=summer-sale-2027-blue-shoes",
+        "https://a.test/?since=2027-01-05T03:00:00Z&bypassCache=true&session=1",
+        "https://a.test/?token=$(secrets.a)&key=$(captures.b) https://HOST/?token=TOKEN",
+        "http://USER:PASSWORD@HOST:PORT, password: {secretRef: db}",
+    ] {
+        assert_eq!(hide(text, Scope::Text), text);
+    }
+}
+
+#[test]
+fn labels_that_differ_only_in_a_credential_stay_different() {
+    let [a, b] = ["http://a.test/?token=abc", "http://a.test/?token=abd"].map(hide_in_label);
+
+    assert!(a.starts_with("http://a.test/?token=[secret-") && !a.contains("abc"), "{a}");
+    assert_ne!(a, b);
+    assert_eq!(hide(&a, Scope::Text), a);
+    assert_eq!(hide_in_label("store-17"), "store-17");
+}
+
+#[test]
+fn bare_url_has_no_login_and_no_parameters() {
+    for (url, bare) in [
+        ("https://me:secret@sso.example/login?token=secret", "https://sso.example/login"),
+        ("/login;jsessionid=secret", "/login"),
+        ("//me@sso.example#secret", "//sso.example"),
+        ("me:secret@db:5432", "db:5432"),
+    ] {
+        assert_eq!(bare_url(url), bare);
+    }
+}
+
+#[test]
+fn any_sequence_of_syntax_can_be_searched() {
+    let parts = ["token", "=", ":", "@", "://", "?", ";", "\"", " ", "ü", "a1", "\\", "<", "#"];
+    for number in 0..parts.len().pow(4) {
+        let part = |place| parts[number / parts.len().pow(place) % parts.len()];
+        let text: String = (0..4).map(part).collect();
+
+        for found in find(&text, Scope::Request) {
+            assert!(text.get(found).is_some_and(|value| !value.is_empty()), "{text}");
+        }
+    }
+}
