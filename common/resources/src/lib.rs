@@ -35,9 +35,9 @@ mod secret_name;
 mod stored_document;
 pub mod target_url;
 pub mod template;
+pub mod url_keys;
 mod urls;
 pub mod web_url;
-mod written_keys;
 mod written_settings;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -25,6 +25,13 @@ fn no_credential_is_in_a_resource_or_a_note() {
         ("url: 'tcp://me:hush@a.test:1'", "only a host and a port"),
         ("url: 'http://a.test/$API_KEY/$$x'", "http://a.test/$(secrets.api-key)/$x"),
         ("url: 'http://${AUTH_HOST}/'", "http://$(params.AUTH_HOST)/"),
+        ("url: 'http://a.test/b;jsessionid=hush'", "/b;jsessionid=$(secrets.a-jsessionid)"),
+        ("url: 'http://a.test/b?c=1#access_token=hush'", r#""http://a.test/b?c=1""#),
+        ("url: 'http://a.test', client: {dns-resolver: 'tcp://u:hush@192.0.2.1:53'}", "u:[secret]"),
+        (
+            r#"url: 'http://a.test', body: "--x\nDisposition: name=\"pwd\"\n\nhush\n--x--""#,
+            r#""bodyFile":{"secretRef""#,
+        ),
         ("url: 'ws://a.test?token=hush'", "token=$(secrets.a-token)"),
         ("url: 'http://a.test', headers: {X-Api-Key: hush}", "$(secrets.a-x-api-key)"),
         ("url: 'http://a.test', body: '{\"password\": \"hush\"}'", r#""bodyFile":{"secretRef""#),

@@ -109,17 +109,18 @@ fn advised_scheme_replaces_the_wrong_guess() {
 }
 
 #[test]
-fn key_of_a_url_can_move_to_a_secret() {
+fn key_of_a_url_becomes_a_secret_once() {
     let up = Up::new();
     let site = site_with_login();
-    let said = run_line(&up, &format!("add http://{}/?key=hush", site.address), 0);
-    assert!(said.contains("$(secrets.NAME)"), "{said}");
+    let add = format!("add http://{}/?key=hush", site.address);
 
-    std::fs::create_dir_all(up.path("probity-data/secrets")).expect("a directory");
-    up.write("probity-data/secrets/key", "hush");
-    up.write(FILE, &read(&up, FILE).replace("hush", "$(secrets.key)"));
+    let said = run_line(&up, &add, 0) + &run_line(&up, &add, 0);
 
+    assert!(said.contains("No new file was needed") && !said.contains("hush"), "{said}");
+    assert!(!read(&up, FILE).contains("hush"));
     run_line(&up, RUN, 0);
+    up.write("probity-data/secrets/localhost-key", "expired");
+    run_line(&up, RUN, 1);
 }
 
 #[test]

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use probity_input::{Node, Place, Value, tree};
 use probity_proto::ResourceKind;
+use probity_proto::credentials::{Scope, hide_owned};
 use probity_proto::names::NAME_BYTES_MAX;
 use serde::Serialize;
 
@@ -134,7 +135,8 @@ impl Report {
         self.add_note(String::new(), message.into());
     }
 
-    fn add_note(&mut self, place: String, mut message: String) {
+    fn add_note(&mut self, place: String, message: String) {
+        let mut message = hide_owned(message, Scope::Urls);
         if let Some((end, _)) = message.char_indices().nth(NOTE_CHARS_MAX) {
             message.replace_range(end.., "...");
         }

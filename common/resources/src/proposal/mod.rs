@@ -170,7 +170,7 @@ pub fn propose(subject: &Subject, samples: &[Sample], options: &Options) -> Prop
     if subject.is_mysql() {
         draft.notes.push(MYSQL_BLOCKS.to_owned());
     }
-    draft.add(format!("target: {}", quoted(subject.url())));
+    draft.add(format!("target: {}", quoted(subject.written_url())));
     if !is_domain && subject.fields["interval"].is_null() {
         draft.add(format!("interval: {}", crate::DEFAULT_INTERVAL));
     }
@@ -312,13 +312,6 @@ impl Draft {
     }
 
     fn add_http(&mut self, subject: &Subject, good: &[&Sample], audience: Audience) {
-        if subject.has_key_in_query() {
-            self.notes.push(
-                "The URL seems to hold a key: move it to the file NAME in the secrets directory, \
-                 and write $(secrets.NAME) in its place."
-                    .to_owned(),
-            );
-        }
         if subject.has_own_expectations() {
             return;
         }

@@ -14,7 +14,7 @@ use serde_json::Value;
 use super::fields::{entries, quoted};
 use crate::owned_slo::PROBE_NAME_BYTES_MAX;
 use crate::target_url::{self, TargetUrl};
-use crate::{Problem, SourceFile, parse};
+use crate::{Problem, SourceFile, parse, url_keys};
 
 /// Limit for the length of a target. Many servers refuse longer URLs.
 const BYTES_MAX: usize = 2_048;
@@ -145,7 +145,7 @@ impl Subject {
             fields: Value::Null,
             denies_by_status: false,
         };
-        if subject.record_type.is_none() {
+        if subject.record_type.is_none() && !subject.stops_at_redirects() {
             return Ok(subject);
         }
         subject.with_new_check().map_err(|_| format!("invalid target {typed:?}"))
@@ -190,6 +190,9 @@ impl Subject {
     pub(super) fn spec_lines(&self) -> Vec<String> {
         let kind = self.parts.kind;
         let mut common = self.fields.clone();
+        if let Some(all) = common.as_object_mut() {
+            all.remove("target");
+        }
         let own = common.as_object_mut().and_then(|all| all.remove(kind.key()));
         let mut own = own.unwrap_or_default();
         if self.stops_at_redirects() {
@@ -199,7 +202,7 @@ impl Subject {
     }
 
     fn with_new_check(self) -> Result<Subject, InvalidFields> {
-        let mut parsed = parse(&[plain_file(&self.url, &self.spec_lines())], "default");
+        let mut parsed = parse(&[plain_file(self.written_url(), &self.spec_lines())], "default");
         if let Some(Problem { path, message, hint, .. }) = parsed.problems.first() {
             let hint = if hint.is_empty() { String::new() } else { format!(" ({hint})") };
             return Err(InvalidFields(format!("{path}: {message}{hint}")));
@@ -216,7 +219,7 @@ impl Subject {
         let http = &self.fields["http"];
         let names_secret = |text: &str| text.contains("secretRef") || text.contains("$(secrets.");
         let sent = ["auth", "headers", "body", "bodyFile", "form", "json"];
-        let has_credential = self.url.contains("$(secrets.")
+        let has_credential = url_keys::has_any(&self.url)
             || sent.into_iter().any(|key| names_secret(&http[key].to_string()));
         self.parts.kind == ProbeKind::Http
             && has_credential
@@ -259,6 +262,7 @@ impl Subject {
         let http = &self.fields["http"];
         let sent = ["auth", "headers", "body", "bodyFile", "form", "json"];
         sent.into_iter().all(|key| http[key].is_null())
+            && !url_keys::has_any(&self.url)
             && http["tls"]["clientCertificate"].is_null()
             && !self.has_own_expectations()
     }
@@ -284,7 +288,7 @@ impl Subject {
         let schemes: &[&str] = match self.place().1.parse() {
             _ if self.has_scheme() || self.check.invert => &[],
             // Credentials must not go over plain HTTP on a guess.
-            _ if self.has_own_request() => &[],
+            _ if self.has_own_request() || url_keys::has_any(&self.url) => &[],
             Ok(_) if self.parts.kind == ProbeKind::Http => &["http"],
             Ok(port) if may_be_web(port) => &["https", "http"],
             Ok(_) | Err(_) => &[],
@@ -343,9 +347,9 @@ impl Subject {
         all.find(|name| !is_taken(name)).unwrap_or_default()
     }
 
-    /// Whether a parameter has a name such as `api_key`, or a random value.
-    pub(super) fn has_key_in_query(&self) -> bool {
-        crate::written_keys::has_key_in_query(&self.url)
+    /// The URL for the file. The chosen field `target` has secrets in place of its keys.
+    pub(super) fn written_url(&self) -> &str {
+        self.fields["target"].as_str().unwrap_or(&self.url)
     }
 
     pub(super) fn place(&self) -> (&str, &str, &str) {
@@ -356,7 +360,7 @@ impl Subject {
 /// The host without `www.`, the port, and the path.
 pub(super) fn place_of(address: &str) -> (&str, &str, &str) {
     let rest = address.split_once("://").map_or(address, |(_, rest)| rest);
-    let rest = rest.split(['?', '#']).next().unwrap_or(rest);
+    let rest = rest.split(['?', '#', ';']).next().unwrap_or(rest);
     let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));
     let (host, port) = match authority.rsplit_once(':') {
         Some((host, port)) if host.ends_with(']') || !host.contains(':') => (host, port),

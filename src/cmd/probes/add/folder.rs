@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 
 use probity_input::{Node, tree};
 use probity_resources::chat::Format;
-use probity_resources::owned_slo;
 use probity_resources::proposal::Subject;
+use probity_resources::{owned_slo, url_keys};
 use serde_json::Value;
 
 use super::list::identity;
@@ -56,7 +56,7 @@ pub(super) struct Folder {
     names: BTreeSet<String>,
     /// The probes, by the identity of their targets.
     probes: BTreeMap<String, Vec<Known>>,
-    /// Whether the probes need secrets that come from flags.
+    /// Whether the probes need secrets that come from flags or URLs.
     pub(super) has_credentials: bool,
     /// The receivers, by their secret URL.
     pub(super) receivers: BTreeMap<String, KnownReceiver>,
@@ -94,7 +94,7 @@ impl Folder {
                 let known = Known { name: resource.name.clone(), file: parsed.file };
                 let one =
                     Stored::of(&serde_json::from_str(&resource.document_json).unwrap_or_default());
-                folder.note_targets(&one, &known);
+                folder.note_targets(&one, secrets_dir, &known);
                 if resource.namespace == "default" {
                     folder.note_receiver(&one, secrets_dir, known);
                     folder.routed.extend(one.receivers);
@@ -111,7 +111,7 @@ impl Folder {
         self.routed.extend(stored.iter().flat_map(|one| one.receivers.clone()));
         for one in stored {
             let known = Known { name: one.name.clone(), file: String::new() };
-            self.note_targets(one, &known);
+            self.note_targets(one, secrets_dir, &known);
             if self.routed.contains(&one.name) {
                 self.note_receiver(one, secrets_dir, known);
             }
@@ -119,8 +119,13 @@ impl Folder {
         }
     }
 
-    fn note_targets(&mut self, probe: &Stored, known: &Known) {
-        for subject in probe.targets.iter().flat_map(|text| Subject::parse(text)) {
+    fn note_targets(&mut self, probe: &Stored, secrets_dir: &Path, known: &Known) {
+        let read = |name: &str| {
+            let text = probity_input::text::read_file(&secrets_dir.join(name), SECRET_BYTES_MAX);
+            Some(text.ok()?.trim().to_owned())
+        };
+        let urls = probe.targets.iter().filter_map(|text| url_keys::from_secrets(text, read));
+        for subject in urls.flat_map(|url| Subject::parse(&url)) {
             self.probes.entry(identity(&subject)).or_default().push(known.clone());
         }
     }

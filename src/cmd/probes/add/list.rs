@@ -8,6 +8,7 @@ use std::path::Path;
 
 use probity_input::text;
 use probity_resources::proposal::Subject;
+use probity_resources::url_keys;
 
 use super::columns::{Columns, Warnings, is_blank, trim};
 use super::row::{Row, remove_padding};
@@ -49,7 +50,8 @@ pub(super) fn subjects(arguments: &[String]) -> Result<Vec<Subject>, Fail> {
 
 /// A text that is the same for two spellings of a target.
 pub(super) fn identity(subject: &Subject) -> String {
-    url::Url::parse(subject.url()).map_or_else(|_| subject.url().to_owned(), String::from)
+    let url = url_keys::normalized(subject.url());
+    url::Url::parse(&url).map_or(url, String::from)
 }
 
 /// Returns `None` if the argument is a target itself.

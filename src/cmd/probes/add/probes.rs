@@ -10,6 +10,7 @@ use futures_util::StreamExt;
 use probity_prober::ProbeContext;
 use probity_prober::kinds::ContextConfig;
 use probity_prober::policy::AddressPolicy;
+use probity_proto::credentials::{Scope, hide};
 use probity_resources::proposal::{Audience, GUESSED_HTTPS, Options, Sample, Subject, propose};
 use probity_rpc::v1::SourceFile;
 use serde::Serialize;
@@ -67,7 +68,7 @@ impl AddedProbe {
         } else {
             format!("is in {file} already, which stays as it is")
         };
-        let target = subject.url().to_owned();
+        let target = hide(subject.url(), Scope::Urls).into_owned();
         AddedProbe { name, target, file, created: false, up: None, summary, note: None }
     }
 }
@@ -90,8 +91,8 @@ impl Planner<'_> {
             if self.new.insecure {
                 subject.allow_any_certificate();
             }
-            // The name of the probe can depend on the samples.
-            let (fields, secrets) = self.fields(&subject, "new")?;
+            // The name of the probe can depend on the samples. Each target has its own keys.
+            let (fields, secrets) = self.fields(&subject, &format!("new-{}", missing.len()))?;
             let replaced = self.find_replaceable(&subject, &fields);
             if replaced.is_none()
                 && let Some(known) = self.folder.probe_of(&subject, self.chosen_name())
@@ -131,12 +132,17 @@ impl Planner<'_> {
         }
     }
 
-    /// The fields and the secrets that the flags give the probe `name`.
+    /// The fields and the secrets that the flags and the keys of its URL give the probe `name`.
     fn fields(&self, subject: &Subject, name: &str) -> Result<(Value, Secrets), Fail> {
-        let Some(flags) = &self.around.flags else { return Ok((Value::Null, Secrets::new())) };
         let mut credentials = Credentials::new(self.around.secrets_dir, name, subject.url());
         loop {
-            let fields = flags.fields(subject, &mut credentials)?;
+            let mut fields = match &self.around.flags {
+                Some(flags) => flags.fields(subject, &mut credentials)?,
+                None => Value::Null,
+            };
+            if let Some(target) = credentials.protect_target() {
+                fields["target"] = target.into();
+            }
             let complete = with_fields(subject, fields.clone())?;
             if let Some(files) = credentials.take_files(complete.check(), &self.around.namespaces) {
                 return Ok((fields, files));
@@ -167,6 +173,10 @@ impl Planner<'_> {
         let unverified = subject.unverified().filter(|_| known.text().contains("skipVerify: true"));
         let (fields, secrets) = self.fields(unverified.as_ref().unwrap_or(subject), name)?;
         if !fields.is_null() && !contains(&known.probe_document()["spec"], &fields) {
+            if fields.as_object().is_some_and(|all| all.keys().eq(["target"])) {
+                // The probe has the same key, in plain text or in another secret.
+                return Ok(AddedProbe::existing(known, subject));
+            }
             let mut message = format!(
                 "probe {name} already has this target, so nothing was written: change it with \
                  `probity edit probe/{name}`, or add a second probe with another --name"
@@ -221,7 +231,7 @@ impl Planner<'_> {
         };
         Ok(AddedProbe {
             name,
-            target: subject.url().to_owned(),
+            target: hide(subject.url(), Scope::Urls).into_owned(),
             file,
             created: true,
             up: Some(proposal.is_up),
@@ -249,7 +259,7 @@ async fn look_at(
 ) -> Vec<(Subject, Vec<Sample>)> {
     match subjects {
         [] => return Vec::new(),
-        [only] => print_err!("looking at {}", only.typed()),
+        [only] => print_err!("looking at {}", hide(only.typed(), Scope::Urls)),
         all => print_err!("looking at {} targets", all.len()),
     }
     let context = &ProbeContext::new(ContextConfig {

@@ -1,4 +1,5 @@
-//! Moves the credentials in the flags of `add` into secrets, so that a user can commit the files.
+//! Moves the credentials in the flags and URLs of `add` into secrets, so that a user can commit
+//! the files.
 //!
 //! Each secret gets an `.allow` file for its namespace and its route. An existing secret is never
 //! overwritten, because another resource may use it.
@@ -9,6 +10,7 @@ use std::path::Path;
 use probity_proto::secret_refs::{self, is_credential, is_credential_name};
 use probity_proto::secret_uses::SecretUses;
 use probity_proto::v1::CheckSpec;
+use probity_resources::url_keys;
 use probity_rpc::allow_file::AllowFile;
 use serde_json::{Value, json};
 
@@ -130,6 +132,14 @@ impl<'a> Credentials<'a> {
             Value::Object(all) => all.iter_mut().for_each(|(key, item)| self.protect(key, item)),
             Value::String(_) | Value::Null | Value::Bool(_) | Value::Number(_) => {}
         }
+    }
+
+    /// Returns the target with secrets in place of its keys, or `None` if it has no key.
+    pub(crate) fn protect_target(&mut self) -> Option<String> {
+        let target = self.target;
+        let public =
+            url_keys::to_secrets(target, |key| Some(self.store_for(target, key.name, key.value)));
+        (public != target).then_some(public)
     }
 
     /// Returns the text of `send`. Its last line break stays outside, because a secret loses that.

@@ -11,7 +11,6 @@ use serde_json::{Value, json};
 use super::operands::{Loss, NO_VARIABLE, glob_pattern, json_path, number_or_boolean};
 use super::source::VARIABLE;
 use crate::import::secrets::has_secret;
-use crate::written_keys::has_key_in_query;
 
 const DAY_MS: u64 = 86_400_000;
 /// A shorter text under a name such as `auth` is taken for a state, such as `UP`.
@@ -114,7 +113,7 @@ impl<'t> Condition<'t> {
         };
         let last_key = path.rsplit('.').next().unwrap_or_default();
         if is_credential_name(last_key) && value.len() >= CREDENTIAL_BYTES_MIN
-            || value.contains("://") && (has_secret(value) || has_key_in_query(value))
+            || value.contains("://") && has_secret(value)
         {
             return Err(CREDENTIAL);
         }

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
 use probity_input::{Node, Place};
+use probity_proto::credentials::{self, Scope, has_key};
 use probity_proto::secret_refs::{is_credential_name, reference};
 use regex::{Captures, Regex};
 use serde_json::{Map, Value, json};
@@ -15,7 +16,6 @@ use super::source::{Source, VARIABLE, keys};
 use crate::import::nodes::{Refusal, mapping, text};
 use crate::import::report::{Document, Imported, Invalid, Report};
 use crate::import::secrets::has_secret;
-use crate::written_keys::{has_key, has_key_in_query};
 
 /// A variable whose name ends with one of these words holds no credential.
 const HARMLESS_WORDS: &str = "host hostname domain port region zone env environment stage version \
@@ -78,7 +78,7 @@ impl<'s> Conversion<'s> {
 
     /// Whether a text has a credential, or a variable that holds one.
     pub(super) fn is_private(&self, text: &str) -> bool {
-        has_secret(text) || has_key_in_query(text) || self.has_secret_variable(text)
+        has_secret(text) || self.has_secret_variable(text)
     }
 
     pub(super) fn has_secret_variable(&self, text: &str) -> bool {
@@ -195,7 +195,8 @@ impl<'s> Conversion<'s> {
 
     /// A body without credentials, or `None` if the text itself contains one.
     pub(super) fn public_body(&mut self, at: &Node, body: &str) -> Option<String> {
-        if has_secret_url(body) || has_key(body) {
+        let is_named = !credentials::find(body, Scope::Request).is_empty();
+        if is_named || has_secret_url(body) || has_key(body) {
             return None;
         }
         let fields = FIELD.captures_iter(body).filter(|field| is_credential_name(&field[1]));

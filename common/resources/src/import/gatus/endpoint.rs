@@ -1,6 +1,7 @@
 //! Converts the request, the client and the conditions of an endpoint to the `spec` of a Probe.
 
 use probity_input::Node;
+use probity_proto::credentials::{has_key, is_key};
 use probity_proto::secret_refs::{is_credential_name, reference};
 use probity_proto::units::format_duration;
 use serde_json::{Value, json};
@@ -13,7 +14,7 @@ use crate::import::nodes::{
     Refusal, duration, flag, given, list, mapping, required, text, text_of, texts,
 };
 use crate::import::secrets::has_secret;
-use crate::written_keys::{has_key, is_key};
+use crate::url_keys;
 
 const SECOND_US: u64 = 1_000_000;
 const DAY_US: u64 = 86_400 * SECOND_US;
@@ -379,10 +380,17 @@ impl Conversion<'_> {
                 options["auth"]["basic"][field] = json!({"secretRef": secret});
             }
         }
+        // No request has the fragment, which can hold a token.
+        let url = url.split('#').next().unwrap_or_default();
         let host_at = url.find("://").map_or(0, |at| at + 3);
         let path_at = url[host_at..].find(['/', '?']).map_or(url.len(), |at| host_at + at);
         let (origin, rest) = url.split_at(path_at);
         let (path, query) = rest.split_at(rest.find('?').unwrap_or(rest.len()));
+        let with_path = url_keys::to_secrets(&format!("{origin}{path}"), |key| {
+            let content = format!("the decoded value of {}", key.name);
+            Some(self.secret(at, key.written, &format!("{name} {}", key.name), &content))
+        });
+        let path = &with_path[origin.len()..];
         let segments = path.split('/').map(|segment| {
             if !has_key(segment) {
                 return self.hide_variables(at, segment, is_credential_name);
