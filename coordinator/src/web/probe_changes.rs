@@ -20,14 +20,13 @@ use super::shared::Shared;
 use crate::drafts;
 use crate::drafts::access::without_denials;
 
-pub(super) fn all() -> [Post; 7] {
+pub(super) fn all() -> [Post; 6] {
     [
         route::<EditReview>("/api/v1/edit-reviews", "Say what a form would change about pages"),
         route::<TargetLook>("/api/v1/looks", "Look at a target, and propose a probe"),
         route::<ProbeDraft>("/api/v1/probe-drafts", "Read or change settings in a definition"),
         route::<ProbeTrial>("/api/v1/probe-trials", "Run a probe once without storing it"),
         route::<ProbeRun>("/api/v1/probe-runs", "Run a stored probe now"),
-        route::<ProbeEdit>("/api/v1/probe-edits", "Save a probe of the web pages"),
         route::<ProbeDeletion>("/api/v1/probe-deletions", "Delete a probe of the web pages"),
     ]
 }
@@ -109,32 +108,32 @@ impl Change for EditReview {
     }
 }
 
-impl Change for ProbeEdit {
-    const METHOD: &str = "SaveResource";
-    const EXAMPLE: (&str, &str) = ("probe", r#"{"namespace": "shop", "definition": "YAML"}"#);
-
-    async fn make(self, on: &Shared, by: Author) -> Result<Changed, Status> {
-        let ProbeEdit { namespace, definition, name, version: updated_at_us } = self;
-        let (definition, note) = reject_denials(on, &by, definition).await?;
-        let asked = SaveResourceRequest {
-            kind: ResourceKind::Probe.into(),
-            request_id: request_id(),
-            namespace,
-            definition,
-            name,
-            updated_at_us,
-        };
-        let reply = save(on, by, asked).await?;
-        let mut keys = reply.changes.into_iter().filter_map(|change| change.key);
-        let key = keys.find(|key| key.kind == ResourceKind::Probe).unwrap_or_default();
-        Ok(Changed {
-            message: Some(format!("Saved {}.", key.name)),
-            page: Some(on.sub_path.join(&format!("/probes/{}/{}", key.namespace, key.name))),
-            name: Some(key.name),
-            notes: note.into_iter().chain(reply.notes).collect(),
-            ..Changed::default()
-        })
-    }
+/// Saves a probe whose credentials are secrets already.
+pub(super) async fn save_probe(
+    on: &Shared,
+    by: Author,
+    edit: ProbeEdit,
+) -> Result<Changed, Status> {
+    let ProbeEdit { namespace, definition, name, version: updated_at_us } = edit;
+    let (definition, note) = reject_denials(on, &by, definition).await?;
+    let asked = SaveResourceRequest {
+        kind: ResourceKind::Probe.into(),
+        request_id: request_id(),
+        namespace,
+        definition,
+        name,
+        updated_at_us,
+    };
+    let reply = save(on, by, asked).await?;
+    let mut keys = reply.changes.into_iter().filter_map(|change| change.key);
+    let key = keys.find(|key| key.kind == ResourceKind::Probe).unwrap_or_default();
+    Ok(Changed {
+        message: Some(format!("Saved {}.", key.name)),
+        page: Some(on.sub_path.join(&format!("/probes/{}/{}", key.namespace, key.name))),
+        name: Some(key.name),
+        notes: note.into_iter().chain(reply.notes).collect(),
+        ..Changed::default()
+    })
 }
 
 impl Change for ProbeDeletion {

@@ -1,5 +1,5 @@
-//! The routes that make a secret for a probe: a trial or a save with a credential, and a new push
-//! check with its token.
+//! The routes that make a secret for a probe: a trial or a save with a credential, a save with a
+//! key in a URL, and a new push check with its token.
 //!
 //! Each stores its secret, calls the route for a plain definition, and removes the secret again if
 //! no stored probe needs it. It finishes that even if the browser does not wait.
@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use probity_api::{Changed, ProbeEdit, ProbeTrial};
 use probity_core::fleet::trials;
+use probity_proto::credentials::{self, Scope};
 use probity_proto::secret_uses::Destinations;
 use probity_proto::text::shell_word;
 use probity_proto::v1::Resource;
@@ -19,6 +20,7 @@ use serde_json::json;
 use tonic::Status;
 
 use super::change_route::{Author, Change, Post, route};
+use super::probe_changes::save_probe;
 use super::push;
 use super::shared::Shared;
 use crate::drafts::access::{self, ProbeAccess, Protected};
@@ -30,10 +32,10 @@ use crate::http_tls::HttpTls;
 
 /// Additional hosts that need a secret are only counted.
 const HOSTS_NAMED_MAX: usize = 10;
-const CREDENTIAL: &str = "the token or the password";
 
-pub(super) fn all() -> [Post; 3] {
+pub(super) fn all() -> [Post; 4] {
     [
+        route::<ProbeEdit>("/api/v1/probe-edits", "Save a probe of the web pages"),
         route::<AccessTrial>(
             "/api/v1/access-trials",
             "Run a probe once, with a credential or a CA",
@@ -117,19 +119,26 @@ async fn other_hosts(
     })
 }
 
-/// Saves a probe, with its secret if this host can store that.
+/// Saves a probe, with its secrets if this host can store them.
 async fn save(
     on: &Shared,
     by: Author,
     edit: ProbeEdit,
-    secret: &NewSecret,
+    secrets: &[&NewSecret],
     dir: Option<&SecretsDir>,
 ) -> Result<Changed, Status> {
-    let Some(dir) = dir else { return edit.make(on, by).await };
-    dir.store(secret).await?;
-    let saved = edit.make(on, by).await;
+    let Some(dir) = dir else { return save_probe(on, by, edit).await };
+    let store_and_save = async {
+        for secret in secrets {
+            dir.store(secret).await?;
+        }
+        save_probe(on, by, edit).await
+    };
+    let saved = store_and_save.await;
     if saved.as_ref().is_err_and(form_secrets::is_final) {
-        dir.remove(&secret.name).await;
+        for secret in secrets {
+            dir.remove(&secret.name).await;
+        }
     }
     saved
 }
@@ -152,10 +161,10 @@ impl Change for AccessTrial {
 
     async fn make(self, on: &Shared, by: Author) -> Result<Changed, Status> {
         let ProbeTrial { namespace, definition } = self.probe;
-        let Protected { definition, probe, secret } =
+        let Protected { definition, probe, mut secrets } =
             protect(on, &by, [namespace.clone(), definition], self.access).await?;
         let trial = ProbeTrial { namespace, definition };
-        let Some(secret) = secret else { return trial.make(on, by).await };
+        let Some((secret, _)) = secrets.pop() else { return trial.make(on, by).await };
         let dir = on.operator.own_secrets_dir().await?;
         let advice = other_hosts(on, probe, dir.as_ref()).await?.map(|hosts| {
             format!("The credential is needed on {hosts}. Save the probe to see the steps.")
@@ -177,23 +186,45 @@ impl Change for AccessTrial {
     }
 }
 
+impl Change for ProbeEdit {
+    const METHOD: &str = "SaveResource";
+    const EXAMPLE: (&str, &str) = ("probe", r#"{"namespace": "shop", "definition": "YAML"}"#);
+
+    async fn make(self, on: &Shared, by: Author) -> Result<Changed, Status> {
+        if credentials::find(&self.definition, Scope::Urls).is_empty() {
+            return save_probe(on, by, self).await;
+        }
+        AccessEdit { probe: self, access: ProbeAccess::default() }.make(on, by).await
+    }
+}
+
 impl Change for AccessEdit {
     const METHOD: &str = ProbeEdit::METHOD;
     const EXAMPLE: (&str, &str) = ("probe", AccessTrial::EXAMPLE.1);
 
     async fn make(self, on: &Shared, by: Author) -> Result<Changed, Status> {
         let texts = [self.probe.namespace.clone(), self.probe.definition.clone()];
-        let Protected { definition, probe, secret } = protect(on, &by, texts, self.access).await?;
+        let protected = protect(on, &by, texts, self.access).await?;
+        let namespace = self.probe.namespace.clone();
+        let stored = on.operator.find(ResourceKind::Probe, &namespace, &self.probe.name).await?;
+        let stored = stored.map(|probe| probe.document_json).unwrap_or_default();
+        let move_keys = move || access::move_keys(&namespace, protected, &stored);
+        let moved = on.operator.parsing.run(&by.0.caller.name, move_keys).await;
+        let Protected { definition, probe, secrets } = moved.map_err(Status::internal)??;
         let edit = ProbeEdit { definition, ..self.probe };
-        let Some(secret) = secret else { return edit.make(on, by).await };
+        if secrets.is_empty() {
+            return save_probe(on, by, edit).await;
+        }
         let dir = on.operator.own_secrets_dir().await?;
         let hosts = other_hosts(on, probe, dir.as_ref()).await?;
         finish(on, |on| async move {
-            let mut answer = save(&on, by, edit, &secret, dir.as_ref()).await?;
+            let files = Vec::from_iter(secrets.iter().map(|(secret, _)| secret));
+            let mut answer = save(&on, by, edit, &files, dir.as_ref()).await?;
             if let Some(hosts) = hosts {
                 let saved = answer.message.take().unwrap_or_default();
                 answer.warning = Some(format!("{saved} Other hosts still lack its secret."));
-                answer.notes.splice(..0, secret.steps(&hosts, CREDENTIAL));
+                let steps = secrets.iter().flat_map(|(secret, what)| secret.steps(&hosts, what));
+                answer.notes.splice(..0, steps);
             }
             Ok(answer)
         })
@@ -265,7 +296,7 @@ impl Change for PushAddition {
         let definition = self.definition(&secret.name);
         let edit = ProbeEdit { namespace: self.namespace, definition, ..ProbeEdit::default() };
         finish(on, |on| async move {
-            let name = save(&on, by, edit, &secret, dir.as_ref()).await?.name;
+            let name = save(&on, by, edit, &[&secret], dir.as_ref()).await?.name;
             let message = Some(format!(
                 "Added {}. Use this line with your own command. No page shows it again.",
                 name.as_deref().unwrap_or_default()

@@ -4,12 +4,12 @@
 //! A credential becomes a secret whose `.allow` file has the route of the finished probe. So the
 //! editor sends these fields only together with a trial or a save, and never gets them back.
 
+mod secrets;
+mod urls;
+
+use probity_proto::ResourceKind;
 use probity_proto::secret_refs::{self, is_credential_name};
-use probity_proto::secret_uses::{Destinations, SecretUses};
 use probity_proto::text::json_safe;
-use probity_proto::v1::Resource;
-use probity_proto::v1::resource::Spec;
-use probity_proto::{ResourceKind, lower};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -19,6 +19,9 @@ use super::parse;
 use super::settings::{self, HEADERS, lacks, set, trust_path};
 use super::yaml;
 use crate::form_secrets::{self, NewSecret};
+pub(crate) use secrets::Protected;
+use secrets::destinations;
+pub(crate) use urls::move_keys;
 
 /// The statuses with which a server rejects a credential.
 const DENIALS: [&str; 2] = ["401", "403"];
@@ -35,13 +38,6 @@ pub(crate) struct ProbeAccess {
     header: String,
     /// Additional certificate authorities, in PEM.
     ca: String,
-}
-
-/// A definition that has the fields of [`ProbeAccess`].
-pub(crate) struct Protected {
-    pub(crate) definition: String,
-    pub(crate) probe: Resource,
-    pub(crate) secret: Option<NewSecret>,
 }
 
 pub(crate) fn write(
@@ -65,14 +61,15 @@ pub(crate) fn write(
     let definition = yaml::rewrite(definition, &document);
     let probe = parse::one(ResourceKind::Probe, namespace, &definition)?;
     if !is_typed {
-        return Ok(Protected { definition, probe, secret: None });
+        return Ok(Protected { definition, probe, secrets: Vec::new() });
     }
     let to = destinations(&probe, &name)?;
     // A pasted token often has spaces around it, but those of a password can be meant.
     let value =
         if access.username.trim().is_empty() { access.secret.trim() } else { &access.secret };
     let secret = NewSecret::new(name, value.to_owned(), namespace, &to);
-    Ok(Protected { definition, probe, secret: Some(secret) })
+    let secrets = vec![(secret, "the token or the password".to_owned())];
+    Ok(Protected { definition, probe, secrets })
 }
 
 fn write_authority(spec: &mut Value, pem: &str) -> Result<(), Status> {
@@ -142,27 +139,6 @@ fn has_reference(text: &str) -> bool {
     secret_refs::names(text).next().is_some()
 }
 
-/// Where the probe sends the secret `name`. The `.allow` file permits only that.
-fn destinations(probe: &Resource, name: &str) -> Result<Destinations, Status> {
-    let unknown = || {
-        let why = "the hosts of this probe are not known in advance: create a secret with an \
-                   .allow file, and refer to it in the YAML";
-        Status::invalid_argument(why)
-    };
-    let Some(Spec::Probe(spec)) = &probe.spec else { return Err(unknown()) };
-    let mut to = Destinations::default();
-    for target in &spec.targets {
-        let check = lower::check_spec(spec, target).map_err(|_| unknown())?;
-        to.routes.extend(SecretUses::of_check(&check).destinations(name, None).routes);
-    }
-    let hosts: Option<_> = to.routes.iter().map(|route| route.host.clone()).collect();
-    to.hosts = hosts.ok_or_else(unknown)?;
-    if spec.discovery.is_some() || to.routes.is_empty() {
-        return Err(unknown());
-    }
-    Ok(to)
-}
-
 /// The definition of a probe that fails if the target rejects its credential. `None` if
 /// `definition` does that already, sends no credential, or is invalid.
 pub(crate) fn without_denials(definition: &str) -> Option<String> {
@@ -196,7 +172,7 @@ mod tests {
         ] {
             let written = write("shop", DEFINITION, access(fields)).expect("a probe");
 
-            let secret = written.secret.expect("a secret");
+            let (secret, _) = &written.secrets[0];
             let strict = without_denials(&written.definition).expect("a change");
             let http = &parse::probe(&strict).expect("a probe")["spec"]["http"];
             assert_eq!(http.pointer(path), Some(&json!({"secretRef": secret.name})));
