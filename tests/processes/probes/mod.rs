@@ -5,6 +5,7 @@ mod discovery;
 mod files;
 mod kinds;
 mod one_shot;
+mod planted_credentials;
 mod push;
 mod spool;
 mod traces;
