@@ -1,6 +1,7 @@
 //! The command `up`: runs a complete single-node Probity in one process, from the same parts as a
 //! cluster.
 
+mod admin_link;
 #[cfg_attr(not(target_os = "linux"), allow(dead_code))]
 pub(crate) mod args;
 mod backup_contents;
@@ -199,7 +200,7 @@ fn print_head(config: &UpConfig) {
     let UpConfig { coordinator, data_dir, .. } = config;
     let access = match config.authority {
         Some(_) => format!("login required, on {} and {}", coordinator.http, coordinator.grpc),
-        None => "loopback, no login: each user of this host is an admin".to_owned(),
+        None => "loopback, no login: other users of this host can only read".to_owned(),
     };
     let mut lines = vec![
         format!("Probity {}, {access}", env!("CARGO_PKG_VERSION")),
@@ -321,6 +322,7 @@ impl System {
         started: Instant,
         node: &Node,
     ) -> Result<(), Fail> {
+        admin_link::print(&self.config);
         new_files::create_secrets_dir(&self.config);
         let _announcement = self.announce();
         let _contents = backup_contents::announce(&self.config);

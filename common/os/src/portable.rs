@@ -76,6 +76,21 @@ pub fn process_start(pid: i32) -> Option<u64> {
     )
 }
 
+/// The user id of the socket at `client` that is connected to `server`. This call blocks. Unless it
+/// runs as root, `lsof` finds only the sockets of this user.
+pub fn socket_owner(client: SocketAddr, server: SocketAddr) -> Option<u32> {
+    let mut lsof = Command::new("lsof");
+    lsof.args(["-w", "-n", "-P", "-Fun", &format!("-iTCP:{}", client.port())]);
+    let output =
+        lsof.env_clear().env("PATH", "/usr/sbin:/usr/bin:/usr/local/sbin").output().ok()?;
+    let wanted = format!("n{client}->{server}");
+    let text = String::from_utf8_lossy(&output.stdout);
+    let lines: Vec<&str> = text.lines().collect();
+    // The line with the user precedes the sockets of each process.
+    let before = &lines[..lines.iter().position(|line| *line == wanted)?];
+    before.iter().rev().find_map(|line| line.strip_prefix('u'))?.parse().ok()
+}
+
 /// Keeps other processes of this user from reserving a port number, until the result is dropped.
 pub fn reserve_port(port: u16) -> io::Result<OwnedFd> {
     let path = std::env::temp_dir().join(format!("probity-{}-port-{port}", unistd::geteuid()));

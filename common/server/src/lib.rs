@@ -15,6 +15,7 @@ mod handshakes;
 pub mod host_roots;
 pub mod keyed_limit;
 pub mod listen;
+pub mod local_user;
 pub mod log;
 pub mod metrics;
 pub mod panics;

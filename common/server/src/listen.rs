@@ -26,6 +26,7 @@ use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 
 use crate::coalescing_stream::CoalescingStream;
 use crate::connections::{Connections, Owner, Place, Usage};
+use crate::local_user::LocalUser;
 pub use crate::server_tls::{ServerTls, TlsSource};
 use crate::{handshakes, tunnel_preface};
 
@@ -54,6 +55,8 @@ pub struct Link {
     pub tunnelled_from: Option<IpAddr>,
     /// The identity in the client's certificate.
     pub certified: Option<Arc<Certified>>,
+    /// The user behind a connection in plain text. Only [`incoming_with_users`] looks it up.
+    pub local_user: LocalUser,
     /// When the client connected, and showed its certificate.
     pub opened_at: SystemTime,
     /// Reports the connection's activity to the server, which closes idle connections. `None` if
@@ -66,7 +69,14 @@ impl Link {
     /// Creates a `Link` for a client whose request was forwarded by another coordinator. The
     /// arguments describe the original client, not the forwarding coordinator.
     pub fn forwarded(address: SocketAddr, certified: Option<Arc<Certified>>) -> Link {
-        Link { address, tunnelled_from: None, certified, opened_at: SystemTime::now(), usage: None }
+        Link {
+            address,
+            tunnelled_from: None,
+            certified,
+            local_user: LocalUser::Other,
+            opened_at: SystemTime::now(),
+            usage: None,
+        }
     }
 
     /// The client's address for the audit log. A tunnel adds the address that it was opened from.
@@ -259,8 +269,27 @@ pub fn incoming(
     connections: Arc<Connections>,
     stop: CancellationToken,
 ) -> mpsc::Receiver<Conn> {
+    start(listener, tls.map_or(Identity::Anonymous, Identity::Tls), connections, stop)
+}
+
+/// Like [`incoming`]. Without `tls`, it also finds the [`LocalUser`] of each connection.
+pub fn incoming_with_users(
+    listener: TcpListener,
+    tls: Option<ServerTls>,
+    connections: Arc<Connections>,
+    stop: CancellationToken,
+) -> mpsc::Receiver<Conn> {
+    start(listener, tls.map_or(Identity::SocketOwner, Identity::Tls), connections, stop)
+}
+
+fn start(
+    listener: TcpListener,
+    identity: Identity,
+    connections: Arc<Connections>,
+    stop: CancellationToken,
+) -> mpsc::Receiver<Conn> {
     let (ready, conns) = mpsc::channel(READY_MAX);
-    let acceptor = Arc::new(Acceptor { tls, connections, ready });
+    let acceptor = Arc::new(Acceptor { identity, connections, ready });
     tokio::spawn(async move {
         tokio::select! {
             () = stop.cancelled() => {}
@@ -289,9 +318,9 @@ async fn accept(listener: TcpListener, acceptor: &Arc<Acceptor>) {
         failing = false;
         if let Some(place) = acceptor.connections.add(address.ip()) {
             let admitting = acceptor.clone().admit(stream, address, place);
-            match acceptor.tls {
-                Some(_) => handshakes::spawn(admitting),
-                None => drop(tokio::spawn(admitting)),
+            match acceptor.identity {
+                Identity::Tls(_) => handshakes::spawn(admitting),
+                Identity::Anonymous | Identity::SocketOwner => drop(tokio::spawn(admitting)),
             }
         }
     }
@@ -304,9 +333,17 @@ async fn close_idle(connections: &Connections) {
     }
 }
 
+/// How a server identifies the client of a connection.
+#[derive(Debug)]
+enum Identity {
+    Anonymous,
+    SocketOwner,
+    Tls(ServerTls),
+}
+
 #[derive(Debug)]
 struct Acceptor {
-    tls: Option<ServerTls>,
+    identity: Identity,
     connections: Arc<Connections>,
     ready: mpsc::Sender<Conn>,
 }
@@ -319,10 +356,14 @@ impl Acceptor {
             address,
             tunnelled_from: None,
             certified: None,
+            local_user: LocalUser::Other,
             opened_at: SystemTime::now(),
             usage: Some(place.0.clone()),
         };
-        let Some(tls) = &self.tls else {
+        if matches!(self.identity, Identity::SocketOwner) {
+            link.local_user = LocalUser::of(&stream).await;
+        }
+        let Identity::Tls(tls) = &self.identity else {
             return self.enter(Stream::Plain(stream), link, place).await;
         };
         let done = tokio::select! {
@@ -387,85 +428,4 @@ async fn handshake(
 }
 
 #[cfg(test)]
-mod tests {
-    use std::sync::{Mutex, mpsc as blocking};
-
-    use rustls::server::{ClientHello, ResolvesServerCert};
-    use rustls::sign::CertifiedKey;
-    use rustls::{ClientConnection, RootCertStore, ServerConfig};
-    use tokio::io::AsyncWriteExt;
-
-    use super::*;
-    use crate::descriptors::ConnectionLimits;
-
-    /// How long a blocked handshake waits for the test to let it continue.
-    const PATIENCE: Duration = Duration::from_secs(20);
-
-    /// A fake certificate resolver that stalls the server's TLS handshakes. It blocks the calling
-    /// thread until the test releases it.
-    #[derive(Debug)]
-    struct Blocking {
-        begun: mpsc::UnboundedSender<()>,
-        /// Sends true when the test releases the stalled handshake. Sends false if the test has not
-        /// done so within `PATIENCE`.
-        continued: mpsc::UnboundedSender<bool>,
-        allowed: Mutex<blocking::Receiver<()>>,
-    }
-
-    impl ResolvesServerCert for Blocking {
-        fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-            let _ = self.begun.send(());
-            let allowed = self.allowed.lock().expect("not poisoned").recv_timeout(PATIENCE);
-            let _ = self.continued.send(allowed.is_ok());
-            None
-        }
-    }
-
-    impl TlsSource for Arc<ServerConfig> {
-        fn current(&self) -> Arc<ServerConfig> {
-            self.clone()
-        }
-    }
-
-    fn client_hello() -> Vec<u8> {
-        let config = probity_rpc::crypto::client_config()
-            .with_root_certificates(RootCertStore::empty())
-            .with_no_client_auth();
-        let name = "127.0.0.1".try_into().expect("a name");
-        let mut client = ClientConnection::new(Arc::new(config), name).expect("a client");
-        let mut hello = Vec::new();
-        client.write_tls(&mut hello).expect("it is written");
-        hello
-    }
-
-    /// Checks that TLS handshakes do not run on the async runtime's thread. The test stalls a
-    /// handshake on purpose, and then releases it. The runtime has only one thread, so the test can
-    /// release the handshake only if the handshake runs elsewhere.
-    #[tokio::test]
-    async fn other_tasks_do_not_wait_for_handshakes() {
-        probity_rpc::crypto::install();
-        let (begun_tx, mut begun) = mpsc::unbounded_channel();
-        let (continued_tx, mut continued) = mpsc::unbounded_channel();
-        let (allow, allowed) = blocking::channel();
-        let resolver =
-            Blocking { begun: begun_tx, continued: continued_tx, allowed: Mutex::new(allowed) };
-        let config = probity_rpc::crypto::server_config()
-            .with_no_client_auth()
-            .with_cert_resolver(Arc::new(resolver));
-        let tls = ServerTls::from_source(Arc::new(Arc::new(config)));
-        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-        let address = listener.local_addr().expect("its address");
-        let stop = CancellationToken::new();
-        let _guard = stop.clone().drop_guard();
-        let connections = Connections::new(ConnectionLimits::of_coordinator(1_024));
-        let _conns = incoming(listener, Some(tls), connections, stop);
-
-        let mut client = TcpStream::connect(address).await.expect("a connection");
-        client.write_all(&client_hello()).await.expect("it is sent");
-        begun.recv().await.expect("a handshake");
-        // This task still runs during the handshake.
-        let _ = allow.send(());
-
-        assert_eq!(continued.recv().await, Some(true), "the handshake blocked all other tasks");
-    }
-}
+mod tests;

@@ -6,6 +6,7 @@
 //! if its original sender had connected directly.
 
 mod access_list;
+pub(crate) mod admin_key;
 pub(crate) mod forward;
 pub(crate) mod invitation;
 pub(crate) mod issuer;
@@ -16,12 +17,13 @@ mod request_trace;
 mod services;
 mod unread;
 mod warnings;
+pub(crate) mod without_login;
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::SystemTime;
 
 use access_list::{AccessList, LOOK_EVERY, bearer_grants, wall_s};
-use axum::http::HeaderMap;
 use openid::{Identity, OpenId, Session, SessionError, looks_like_jwt, looks_like_session};
 use probity_coordinator_node::Node;
 use probity_error::Error;
@@ -39,6 +41,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use warnings::AccessWarnings;
+use without_login::WithoutLogin;
 
 /// The gRPC methods that the web pages call when a user presses a button.
 ///
@@ -102,9 +105,10 @@ fn unauthenticated(error: Error) -> Status {
 #[derive(Debug, Clone)]
 pub(crate) struct Authorizer {
     node: Node,
-    /// `None` only if the operator asked for plain text on loopback. Every caller may then do
-    /// everything.
+    /// `None` only if the operator asked for plain text on loopback.
     tls: Option<Arc<TlsFiles>>,
+    /// The rules that apply instead of a login. `None` if the server has `tls`.
+    pub(crate) without_login: Option<Arc<WithoutLogin>>,
     list: watch::Receiver<Arc<AccessList>>,
     openid: Option<Arc<OpenId>>,
     warnings: AccessWarnings,
@@ -115,26 +119,25 @@ impl Authorizer {
     /// task keeps the authorizer's tokens and revocations up to date. It also closes each
     /// connection whose certificate is revoked or expired.
     ///
-    /// Without `tls`, every caller may do everything.
+    /// Without `tls`, it keeps the admin key in `data_dir`.
     pub(crate) async fn follow(
         node: Node,
+        data_dir: &Path,
         tls: Option<TlsFiles>,
         openid: Option<OpenId>,
         connections: Arc<Connections>,
         stop: CancellationToken,
     ) -> Authorizer {
-        let warnings =
-            if tls.is_none() { AccessWarnings::without_login() } else { AccessWarnings::default() };
+        let without_login = tls.is_none().then(|| Arc::new(WithoutLogin::open(data_dir)));
+        let warnings = AccessWarnings::default();
         warnings.start(node.clone(), stop.clone());
         let list = AccessList::follow(node.clone(), connections, stop).await;
-        Authorizer { node, tls: tls.map(Arc::new), list, openid: openid.map(Arc::new), warnings }
+        let openid = openid.map(Arc::new);
+        Authorizer { node, tls: tls.map(Arc::new), without_login, list, openid, warnings }
     }
 
     /// Records what an HTTP request means for this member's warnings.
-    pub(crate) fn observe_http(&self, link: &Link, headers: &HeaderMap) {
-        if self.tls.is_none() && headers.contains_key("x-forwarded-for") {
-            self.warnings.on_proxy();
-        }
+    pub(crate) fn observe_http(&self, link: &Link) {
         if let Some(shown) = &link.certified
             && self.list.borrow().refuses(shown, wall_s()).is_none()
         {
@@ -222,11 +225,10 @@ impl Authorizer {
         link: &Link,
         authorization: Option<&str>,
     ) -> Result<Option<Caller>, Error> {
-        let origin = link.origin();
-        if self.tls.is_none() {
-            link.on_admitted(|| Owner::Anybody);
-            return Ok(Some(Caller::local(origin)));
+        if let Some(rules) = &self.without_login {
+            return Ok(Some(rules.caller(link, authorization)));
         }
+        let origin = link.origin();
         let now_us = self.node.now_us();
         if let Some(certified) = &link.certified {
             if let Some(why) = self.list.borrow().refuses(certified, wall_s()) {
@@ -323,8 +325,11 @@ impl Authorizer {
             self.observe_grpc(link, rule);
             return Ok((admitted, link.clone()));
         };
-        let (forward::Sender { link: sender, authorization }, by) =
+        let (forward::Sender { link: mut sender, authorization }, by) =
             self.sender(link, header, rule).await?;
+        // Without a login, only the forwarding member sees the sender's socket, and it has already
+        // checked the sender's role.
+        sender.local_user = link.local_user;
         let mut admitted = self.admit_sender(rule, &sender, authorization.as_deref()).await?;
         admitted.forwarded = true;
         if let Credential::Certificate { forwarded_by, .. } = &mut admitted.caller.credential {
@@ -368,7 +373,10 @@ impl Authorizer {
         } else {
             outside_pages(caller)
         };
-        caller.admitted(rule).map_err(Status::permission_denied)?;
+        caller.admitted(rule).map_err(|why| match &self.without_login {
+            Some(rules) => Status::permission_denied(format!("{why}; {}", rules.way_in)),
+            None => Status::permission_denied(why),
+        })?;
         Ok(Admitted { caller, rule, forwarded: false, browser_edit: None })
     }
 }

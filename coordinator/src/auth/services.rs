@@ -8,9 +8,9 @@ use probity_rpc::access::Credential;
 use probity_rpc::refusal::STRETCH_KEY;
 use probity_server::listen::Link;
 use probity_server::{grpc, web};
-use tonic::Code;
 use tonic::body::Body;
 use tonic::service::Routes;
+use tonic::{Code, Status};
 use tower::Service;
 use tracing::Instrument;
 
@@ -43,6 +43,11 @@ impl grpc::Handler for AuthorizedServices {
             let link = request.extensions().get::<Link>().cloned();
             link.iter().for_each(Link::on_request);
             let authorization = web::authorization(request.headers()).map(str::to_owned);
+            if let Some(rules) = &gate.without_login
+                && let Some(why) = rules.proxy_refusal(request.headers(), authorization.as_deref())
+            {
+                return Ok(Status::permission_denied(why).into_http());
+            }
             let on_behalf_of = request.headers().get(ON_BEHALF_OF).map(|h| h.as_bytes().to_vec());
             match gate
                 .admit(

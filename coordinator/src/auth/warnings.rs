@@ -1,10 +1,9 @@
-//! Raises the warnings that follow from the requests to this member: a credential in use expires
-//! soon, or a proxy exposes a server without a login.
+//! Raises the warning that a credential which this member sees in use expires soon.
 //!
 //! `probity_core::expiry` has the rules for credentials.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 
 use jiff::Timestamp;
 use probity_coordinator_node::Node;
@@ -17,15 +16,11 @@ use probity_server::beat;
 use tokio_util::sync::CancellationToken;
 
 const LOOK_EVERY: Duration = Duration::from_secs(5);
-/// How long the warning about a proxy lasts after its latest request.
-const PROXY_KEPT: Duration = Duration::from_secs(86_400);
 
 #[derive(Debug, Default)]
 struct Seen {
     credentials: Watch,
     has_resumed: bool,
-    lacks_login: bool,
-    proxied_at: Option<Instant>,
 }
 
 /// A handle on what the requests to this member have shown.
@@ -33,11 +28,6 @@ struct Seen {
 pub(super) struct AccessWarnings(Arc<Mutex<Seen>>);
 
 impl AccessWarnings {
-    /// For a server on which the stored warning about a proxy still applies.
-    pub(super) fn without_login() -> AccessWarnings {
-        AccessWarnings(Arc::new(Mutex::new(Seen { lacks_login: true, ..Seen::default() })))
-    }
-
     /// Updates the member's warnings until `stop` is cancelled.
     pub(super) fn start(&self, node: Node, stop: CancellationToken) {
         let own = self.clone();
@@ -78,16 +68,6 @@ impl AccessWarnings {
         self.lock().credentials.on_renewal(&shown.serial);
     }
 
-    pub(super) fn on_proxy(&self) {
-        let before = self.lock().proxied_at.replace(Instant::now());
-        if before.is_none_or(|at| at.elapsed() >= PROXY_KEPT) {
-            tracing::warn!(
-                "a request has X-Forwarded-For, but this server has no login, so each client of \
-                 that proxy is an admin; restart `probity up` with --external-url"
-            );
-        }
-    }
-
     async fn publish(&self, node: &Node) {
         let own = self.clone();
         let found = node.query(move |state, live| own.expiring(state, live.status.identity.id));
@@ -95,8 +75,6 @@ impl AccessWarnings {
         let warning = Some(MemberWarning { credentials, ..MemberWarning::default() });
         let warning = warning.filter(|warning| !warning.credentials.is_empty());
         node.warnings().put(WarningKind::CredentialExpires, "", warning);
-        let proxied = self.lock().proxied_at.filter(|at| at.elapsed() < PROXY_KEPT);
-        node.warnings().set(WarningKind::ProxyWithoutLogin, "", proxied.map(|_| String::new()));
     }
 
     /// Returns `None` if the cluster does not have this member.
@@ -105,10 +83,6 @@ impl AccessWarnings {
         let mut seen = self.lock();
         if !seen.has_resumed {
             seen.has_resumed = true;
-            let was_proxied = stored.iter().any(|one| one.kind() == WarningKind::ProxyWithoutLogin);
-            if was_proxied && seen.lacks_login {
-                seen.proxied_at = Some(Instant::now());
-            }
             seen.credentials.resume(stored.iter().flat_map(|warning| warning.credentials.clone()));
         }
         Some(seen.credentials.expiring(state, member, Timestamp::now().as_microsecond()))

@@ -365,8 +365,9 @@ impl Member {
         let openid = openid.transpose().map_err(StartError::Client)?;
         let connections = Connections::new(ConnectionLimits::of_coordinator(descriptors::limit()));
         let watched = connections.clone();
+        let tls = config.tls.clone();
         let gate =
-            Authorizer::follow(node.clone(), config.tls.clone(), openid, watched, stop.clone())
+            Authorizer::follow(node.clone(), &config.data_dir, tls, openid, watched, stop.clone())
                 .await;
         let forward = Forward::new(node.clone(), config.tls.clone());
         let operator = OperatorService {
@@ -385,9 +386,11 @@ impl Member {
             form_cluster_once(&operator).await?;
         }
         let Listeners { http, http_tls, grpc, grpc_tls, .. } = listeners;
-        let incoming = listen::incoming(grpc, grpc_tls, connections.clone(), stop.clone());
+        let incoming =
+            listen::incoming_with_users(grpc, grpc_tls, connections.clone(), stop.clone());
         self.spawn_grpc_server(config, operator.clone(), gate.clone(), forward, incoming);
-        let incoming = listen::incoming(http, http_tls, connections.clone(), stop.clone());
+        let incoming =
+            listen::incoming_with_users(http, http_tls, connections.clone(), stop.clone());
         // Also accept the host name of the links in notifications, so that these links work without
         // another setting.
         let names: Vec<String> =

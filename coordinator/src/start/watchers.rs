@@ -20,7 +20,6 @@ impl Member {
         }
         self.node.warnings().keep_until_set(WarningKind::DiskSpaceLow);
         self.node.warnings().keep_until_set(WarningKind::ClocksDiffer);
-        self.node.warnings().keep_until_set(WarningKind::ProxyWithoutLogin);
         let node = || self.node.clone();
         let (found, urgent) = watch::channel(Default::default());
         for switch in config.heartbeats.clone() {

@@ -10,6 +10,8 @@ use jiff::tz::TimeZone;
 use probity_pages::Zone;
 use probity_server::web::authorization;
 
+use crate::auth::without_login::COOKIE_SCHEME;
+
 /// The start of each session cookie's name. A long token is split over several cookies, whose names
 /// end in `-0`, `-1` and so on. The prefix `__Host-` makes browsers accept a cookie only from the
 /// host itself, and only over TLS.
@@ -55,10 +57,33 @@ pub(super) fn store_session(token: &str) -> HeaderMap {
     response
 }
 
-/// The Authorization header of a request, or else its session token as `Bearer TOKEN`.
+/// The name of the cookie with the admin key. It has the port, because the servers of one host
+/// share their cookies.
+fn key_cookie_name(request: &HeaderMap) -> String {
+    let host = request.get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
+    let port = host.rsplit_once(':').and_then(|(_, port)| port.parse::<u16>().ok());
+    format!("probity-key-{}", port.unwrap_or(80))
+}
+
+/// The headers that store the admin key in a browser, in place of any session. The cookie is not
+/// `Secure`, because a server without a login has no TLS.
+pub(super) fn store_key(request: &HeaderMap, key: &str) -> HeaderMap {
+    let mut response = store_session("");
+    let name = key_cookie_name(request);
+    let line = format!("{name}={key}; Path=/; Max-Age={SESSION_S}; HttpOnly; SameSite=Lax");
+    if let Ok(line) = HeaderValue::from_bytes(line.as_bytes()) {
+        response.append(header::SET_COOKIE, line);
+    }
+    response
+}
+
+/// The Authorization header of a request, or else its session token as `Bearer TOKEN`, or else the
+/// admin key of its cookie.
 pub(super) fn credential(request: &HeaderMap) -> Option<String> {
     let of_session = || session(request).map(|token| format!("Bearer {token}"));
-    authorization(request).map(str::to_owned).or_else(of_session)
+    let of_key =
+        || cookie(request, &key_cookie_name(request)).map(|key| format!("{COOKIE_SCHEME}{key}"));
+    authorization(request).map(str::to_owned).or_else(of_session).or_else(of_key)
 }
 
 /// The browser's time zone, which the page's script stores in a cookie. UTC at the first visit.

@@ -21,11 +21,13 @@ use serde_json::json;
 use tower_http::limit::RequestBodyLimitLayer;
 
 use super::assets::{ASSETS, document};
-use super::cookies::{cookie, credential, session, set_cookie, store_session};
+use super::cookies::{cookie, credential, session, set_cookie, store_key, store_session};
 use super::errors::error;
 use super::packed::accepts;
 use super::shared::Shared;
+use crate::auth::admin_key::LINK_PATH;
 use crate::auth::openid::{Attempt, describe_refusal, looks_like_jwt, looks_like_session};
+use crate::auth::without_login::is_guest;
 
 pub(super) const LOGIN: &str = "/login";
 pub(super) const LOGOUT: &str = "/logout";
@@ -46,6 +48,7 @@ pub(super) fn router() -> Router<Shared> {
     Router::new()
         .route(LOGIN, get(show).post(log_in))
         .route(LOGOUT, post(|| async { (store_session(""), Json(json!({}))) }))
+        .route(LINK_PATH, get(open_admin_link))
         .route(BEGIN, get(begin))
         .route(CALLBACK, get(finish))
         .layer(RequestBodyLimitLayer::new(BODY_BYTES_MAX))
@@ -117,11 +120,39 @@ async fn show(
     request: HeaderMap,
 ) -> impl IntoResponse {
     let caller = shared.gate.page_caller(&link, credential(&request).as_deref()).await;
-    let person = caller.ok().flatten().map(|caller| caller.described());
+    let caller = caller.ok().flatten();
+    let problem = match &shared.gate.without_login {
+        Some(rules) if caller.as_ref().is_some_and(is_guest) => rules.way_in.clone(),
+        Some(_) | None => String::new(),
+    };
+    let person = caller.map(|caller| caller.described());
     let provider = provider_link(&shared, "/").filter(|_| person.is_none());
     let has_session = session(&request).is_some();
-    let login = Login { person, has_session, provider, problem: String::new() };
+    let login = Login { person, has_session, provider, problem };
     document(&shared.sub_path, probity_pages::login(&ASSETS, &login))
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct AdminLink {
+    key: String,
+}
+
+/// Moves the admin key from the URL into a cookie.
+async fn open_admin_link(
+    State(shared): State<Shared>,
+    Query(AdminLink { key }): Query<AdminLink>,
+    request: HeaderMap,
+) -> Response {
+    let overview = Redirect::to(&shared.sub_path.join("/"));
+    match &shared.gate.without_login {
+        Some(rules) if rules.is_key(&key) => (store_key(&request, &key), overview).into_response(),
+        Some(_) => {
+            let why = "this is not the server's admin key: open the link that `probity up` prints";
+            error(ErrorCode::Forbidden, why.to_owned())
+        }
+        None => overview.into_response(),
+    }
 }
 
 #[derive(Deserialize)]

@@ -11,7 +11,7 @@
 //! If TLS files are configured, the server uses the certificate that `http_tls` chooses, and
 //! requires a credential. It accepts three kinds: client certificates, Probity tokens and OpenID
 //! tokens. An OpenID token arrives as a bearer token, or in the cookie that [`login`] sets. Without
-//! TLS files, the server is meant for loopback.
+//! TLS files, the server listens on loopback, and `auth/without_login.rs` identifies callers.
 //!
 //! The server has time-outs, and limits on connections, headers and bodies. It validates the Host
 //! header to prevent DNS rebinding.
@@ -74,6 +74,7 @@ use tower_http::timeout::TimeoutLayer;
 use viewers::Viewer;
 use webhooks::Webhooks;
 
+use crate::auth::admin_key::LINK_PATH;
 use crate::auth::{Authorizer, outside_pages};
 use crate::grpc::OperatorService;
 use crate::notify::endpoints::Endpoints;
@@ -150,7 +151,7 @@ pub(crate) fn router(
         .merge(resources::router())
         .merge(recordings::router())
         .merge(changes::router(demo).layer(middleware::from_fn(changes::refuse_foreign)))
-        .layer(middleware::from_fn_with_state(shared.gate.clone(), observe))
+        .layer(middleware::from_fn_with_state(shared.gate.clone(), screen))
         .with_state(shared);
     let guard =
         Guard::new(names, true).with_writable(writable).except(&[webhooks::PATH, push::PATH]);
@@ -168,9 +169,24 @@ fn is_public(method: &Method, path: &str) -> bool {
     }
 }
 
-async fn observe(State(gate): State<Authorizer>, request: Request, next: Next) -> Response {
+/// Whether a server without a login serves a request from any client of a proxy.
+fn is_open_to_proxies(method: &Method, path: &str) -> bool {
+    let has_own_token = [webhooks::PATH, push::PATH].iter().any(|start| path.starts_with(*start));
+    has_own_token || path == LINK_PATH || is_public(method, path)
+}
+
+/// Notes the client's certificate. Without a login, rejects requests that come through a proxy.
+async fn screen(State(gate): State<Authorizer>, request: Request, next: Next) -> Response {
     if let Some(link) = request.extensions().get::<Link>() {
-        gate.observe_http(link, request.headers());
+        gate.observe_http(link);
+    }
+    if let Some(rules) = &gate.without_login
+        && !is_open_to_proxies(request.method(), request.uri().path())
+    {
+        let credential = cookies::credential(request.headers());
+        if let Some(why) = rules.proxy_refusal(request.headers(), credential.as_deref()) {
+            return error(ErrorCode::Forbidden, why);
+        }
     }
     next.run(request).await
 }

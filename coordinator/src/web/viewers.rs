@@ -15,6 +15,7 @@ use tokio::time::Instant;
 use super::memo::Memo;
 use super::packed::Packed;
 use super::surveys::Surveys;
+use crate::auth::without_login::is_guest;
 
 /// How many pages can get updates at the same time.
 pub(super) const STREAMS_MAX: usize = 1_000;
@@ -66,6 +67,7 @@ impl Viewer {
             drill: Namespaces(actor.namespaces(START_FAULTS)),
             start_faults: Namespaces(reader.namespaces(START_FAULTS)),
             invite: reader.may_everywhere(ADMINISTER),
+            needs_admin_link: is_guest(reader),
         };
         Viewer {
             scope: Scope::of(reader).nameless(),

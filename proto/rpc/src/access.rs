@@ -189,8 +189,8 @@ pub struct Caller {
 }
 
 impl Caller {
-    /// Creates a caller that has every role. Used for connections on loopback without TLS, which a
-    /// server accepts only if it is configured to.
+    /// Creates a caller that has every role. A server without a login uses it for its own user, and
+    /// for the holder of its admin key.
     pub fn local(origin: String) -> Caller {
         Caller {
             name: "local".to_owned(),

@@ -13,6 +13,7 @@ mod full_disk;
 mod joining;
 mod login;
 mod one_command;
+mod other_users;
 mod own_network;
 mod panics;
 mod proxies;

@@ -3,15 +3,20 @@
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
-use super::up::{Up, good_runs};
-use crate::harness::wait_for;
+use super::up::Up;
 
-/// Sends a request with exactly these headers, and returns the status of the response.
-pub(super) fn status_of(up: &Up, request: &str, headers: &str) -> u16 {
+/// Sends a request with exactly these headers, and returns the response.
+fn response_to(up: &Up, request: &str, headers: &str) -> String {
     let mut stream = TcpStream::connect(("127.0.0.1", up.http)).expect("it listens");
     stream.write_all(format!("{request} HTTP/1.0\r\n{headers}\r\n").as_bytes()).expect("sent");
     let mut response = String::new();
     stream.read_to_string(&mut response).expect("a response");
+    response
+}
+
+/// Like [`response_to`], but returns only the status.
+pub(super) fn status_of(up: &Up, request: &str, headers: &str) -> u16 {
+    let response = response_to(up, request, headers);
     response.split(' ').nth(1).and_then(|status| status.parse().ok()).expect(&response)
 }
 
@@ -36,24 +41,39 @@ fn only_health_checks_and_the_tunnel_accept_any_host() {
 }
 
 #[test]
-fn server_without_a_login_warns_about_a_proxy() {
+fn server_without_a_login_rejects_a_proxy() {
+    let up = Up::new();
+    let _server = up.start(&[]);
+
+    for header in ["X-Forwarded-For: 192.0.2.9", "Forwarded: for=192.0.2.9"] {
+        let headers = format!("Host: localhost\r\n{header}\r\n");
+        for (request, status) in [
+            ("GET /", 403),
+            ("GET /api/v1/status", 403),
+            ("GET /login/key?key=wrong", 403),
+            ("GET /healthz", 200),
+        ] {
+            assert_eq!(status_of(&up, request, &headers), status, "{request} {header}");
+        }
+        assert_ne!(status_of(&up, "GET /push/unknown", &headers), 403, "its token decides");
+        let response = response_to(&up, "GET /", &headers);
+        assert!(response.contains("--external-url"), "{response}");
+    }
+}
+
+#[test]
+fn admin_link_admits_a_browser_also_after_a_restart() {
     let up = Up::new();
     let mut server = up.start(&[]);
+    let headers = "Host: localhost:8000\r\nX-Forwarded-For: 192.0.2.9\r\n";
 
-    let headers = "Host: localhost\r\nX-Forwarded-For: 192.0.2.9\r\n";
-    assert_eq!(status_of(&up, "GET /api/v1/status", headers), 200);
+    let response = response_to(&up, &format!("GET /login/key?key={}", up.admin_key()), headers);
 
-    server.wait_for_line("X-Forwarded-For");
-    let status = || up.admin().run(&["status"]).out;
-    wait_for("the warning", || status().contains("X-Forwarded-For").then_some(()));
-
+    let cookie = format!("probity-key-8000={}", up.admin_key());
+    assert!(response.contains(&format!("set-cookie: {cookie};")), "{response}");
+    assert!(response.contains("location: /\r\n"), "{response}");
     server.stop();
-    up.write("resources/web.yaml", &up.probe("web"));
-    let mut server = up.start(&[]);
-    wait_for("some runs", || (good_runs(&up.admin(), "web") >= 3).then_some(()));
-    assert!(status().contains("X-Forwarded-For"), "a restart does not end it");
-
-    server.stop();
-    let _server = up.start(&["--login"]);
-    wait_for("its end", || (!status().contains("X-Forwarded-For")).then_some(()));
+    let _server = up.start(&[]);
+    let headers = format!("{headers}Cookie: {cookie}\r\n");
+    assert_eq!(status_of(&up, "GET /api/v1/status", &headers), 200);
 }

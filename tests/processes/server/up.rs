@@ -59,6 +59,12 @@ impl Up {
         Client { server: format!("127.0.0.1:{}", self.grpc), tls_dir }
     }
 
+    /// The key of a server without a login.
+    pub(super) fn admin_key(&self) -> String {
+        let key = std::fs::read_to_string(self.path("data/coordinator/admin-key"));
+        key.expect("the admin key").trim().to_owned()
+    }
+
     /// A probe that is up while this server runs.
     pub(super) fn probe(&self, name: &str) -> String {
         probe(name, self.http)

@@ -2,6 +2,7 @@
 
 mod changes;
 mod precise_timer;
+mod socket_owner;
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -17,6 +18,7 @@ use nix::fcntl::{self, FcntlArg, OFlag, PosixFadviseAdvice, SpliceFFlags};
 use nix::sys::socket::{MsgFlags, SockFlag, setsockopt, sockopt};
 use nix::unistd::{self, AccessFlags};
 pub use precise_timer::Alarm;
+pub use socket_owner::socket_owner;
 use socket2::{Domain, Socket, Type};
 
 /// The most open files to ask for, if the hard limit does not tell.

@@ -104,6 +104,7 @@ pub(super) fn site() -> Site {
             drill: Namespaces(None),
             start_faults: Namespaces(None),
             invite: true,
+            needs_admin_link: false,
         },
         ..Site::default()
     }

@@ -51,6 +51,8 @@ pub struct Permissions {
     pub start_faults: Namespaces,
     /// Whether the viewer may invite probers.
     pub invite: bool,
+    /// Whether the viewer can only read because a server without a login does not trust its user.
+    pub needs_admin_link: bool,
 }
 
 /// A button that sends the name of an object to `path`. Its id keeps a live update from turning it

@@ -284,6 +284,12 @@ fn footer(site: &Site, head: &Head) -> Html {
             @if let Some(halt) = &status.halt {
                 span { b { "Faults are halted: " (text(&halt.reason)) } }
             }
+            @if site.may.needs_admin_link {
+                span {
+                    "Read-only. To make changes, open the admin link that "
+                    code { "probity up" } " prints."
+                }
+            }
             button.link popovertarget="keys" { "Shortcuts" }
             a href="/login" { "Your login" }
         }

@@ -152,7 +152,7 @@ fn page_or_ticket(is_urgent: bool) -> &'static str {
     if is_urgent { PAGE } else { TICKET }
 }
 
-/// All kinds of warnings that this build raises.
+/// All kinds of warnings that a member can have.
 pub fn warning_kinds() -> impl Iterator<Item = WarningKind> {
     (1..).map_while(|number| WarningKind::try_from(number).ok())
 }
