@@ -89,6 +89,9 @@ async fn run_system(mut args: UpArgs, job: Option<Job>) -> Outcome {
     let is_job = job.is_some();
     let mut ports = if is_job { Ports::unannounced() } else { Ports::default() };
     let mut config = complete_config(file, &args, &name, &mut ports)?;
+    if is_job || args.demo && !config.is_server {
+        config.coordinator.backups = None;
+    }
     if let Some(backup) = &args.restore {
         return restore(backup, &config);
     }

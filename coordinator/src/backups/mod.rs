@@ -6,3 +6,4 @@ pub mod file;
 pub(crate) mod open_alerts;
 pub(crate) mod regular;
 pub mod rotation;
+mod space;

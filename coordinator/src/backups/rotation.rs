@@ -96,6 +96,21 @@ impl Series {
         Ok(self.list(self.suffix)?.into_iter().map(|(time, _)| time).rfind(|time| *time <= now))
     }
 
+    pub(super) fn dir(&self) -> &Path {
+        &self.dir
+    }
+
+    /// The files that may be deleted before a backup is written: first what a crash left
+    /// unfinished, then the oldest. If a clock was wrong, two backups can be the latest, and stay.
+    pub(super) fn expendable(&self, now: Timestamp) -> io::Result<Vec<PathBuf>> {
+        let mut finished = self.list(self.suffix)?;
+        let newest = self.newest(now)?;
+        finished.pop();
+        finished.retain(|(time, _)| Some(*time) != newest);
+        let unfinished = self.list(&format!("{}.partial", self.suffix))?;
+        Ok(unfinished.into_iter().chain(finished).map(|(_, path)| path).collect())
+    }
+
     /// Leaves `keep` backups, one of which is `written`. Also removes what a crash left unfinished.
     /// Backups with a later date go first: they were written before the clock was set back.
     pub fn remove_old(&self, written: &Path, keep: usize) -> io::Result<()> {

@@ -42,3 +42,27 @@ impl CoordinatorConfig {
         contents
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::path::PathBuf;
+
+    use super::*;
+
+    #[test]
+    fn backups_are_daily_unless_none_is_kept() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let file = dir.path().join("coordinator.yaml");
+        let required = "cluster: a\nname: c1\ndataDir: /data\n\
+                        listen: {http: '127.0.0.1:7600', grpc: '127.0.0.1:7601'}\n";
+        let daily = (PathBuf::from("/data/backups"), 86_400);
+        for (setting, expected) in [("", Some(daily)), ("backups: {keep: 0}", None)] {
+            std::fs::write(&file, format!("{required}{setting}")).expect("written");
+
+            let config = CoordinatorConfig::load(&file, true).expect("valid");
+
+            let found = config.backups.map(|backups| (backups.dir, backups.every.as_secs()));
+            assert_eq!(found, expected, "{setting:?}");
+        }
+    }
+}

@@ -199,7 +199,7 @@ config_object! {
         /// Changed files are read again without a restart.
         http_certificate: Option<HttpCertificate> => "the certificate in tls.dir",
         /// Backups that this member writes regularly, with the history.
-        backups: Option<BackupsFile>,
+        backups: Option<BackupsFile> => "daily, in dataDir",
         /// Directory with one file for each secret.
         secrets_dir: Option<PathBuf>,
         /// Require an allow file next to each secret that resources use. For the secret `NAME`, the
@@ -342,14 +342,15 @@ impl CoordinatorConfig {
         let mut problems = Vec::new();
         let heartbeats = file.heartbeat.into_iter().map(|h| h.checked(&mut problems)).collect();
         let openid = file.openid.map(|o| o.checked(&mut problems));
+        let backups: BackupsFile = file.backups.unwrap_or(probity_rpc::yaml::parse("{}")?);
         let advertise = file.advertise.map_or_else(|| grpc.to_string(), |a| a.0);
         let config = CoordinatorConfig {
             cluster: required(file.cluster, "cluster", path)?,
             name: required(file.name, "name", path)?,
-            backup_keys: file.backups.iter().flat_map(|b| b.checked_keys(&mut problems)).collect(),
+            backup_keys: backups.checked_keys(&mut problems),
             up_contents: None,
             is_demo: false,
-            backups: file.backups.and_then(|backups| backups.checked(&data_dir, &mut problems)),
+            backups: backups.checked(&data_dir, &mut problems),
             data_dir,
             http: required(file.listen.http, "listen.http", path)?.0,
             http_tls: file.http_certificate.map_or(HttpTls::AsGrpc, HttpTls::Own),

@@ -222,10 +222,8 @@ impl UpFile {
         written["allowLoopback"] = (*file.allow_loopback.get_or_insert(true)).into();
         // People who may apply probes must not get the cloud credentials of this host.
         file.allow_link_local.get_or_insert(!login);
-        if is_server {
-            let backups = file.backups.get_or_insert(yaml::parse("{}")?);
-            backups.dir.get_or_insert_with(|| data_dir.join("backups"));
-        }
+        let backups = file.backups.get_or_insert(yaml::parse("{}")?);
+        backups.dir.get_or_insert_with(|| data_dir.join("backups"));
         let path = self.path.unwrap_or_else(|| "up".into());
         let mut coordinator = CoordinatorConfig::of_file(file, &path, !login)?;
         coordinator.written = written;

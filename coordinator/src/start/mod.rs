@@ -340,7 +340,8 @@ impl Member {
         if let Some(backups) = config.backups.clone() {
             let name = config.name.clone();
             let contents = config.backup_contents();
-            self.spawn(regular::run(node.clone(), name, backups, contents, stop.clone()));
+            let data_dir = config.data_dir.clone();
+            self.spawn(regular::run(node.clone(), name, data_dir, backups, contents, stop.clone()));
         }
         let endpoints = common.endpoints.clone();
         let unreachable = endpoints.unreachable.subscribe();

@@ -48,7 +48,10 @@ pub fn restore(path: &Path, config: &CoordinatorConfig) -> Result<Restored, File
     let dir = &config.data_dir;
     let io = |source| FileError::Io { path: dir.clone(), source };
     probity_server::private_dir::create(dir).map_err(io)?;
-    if std::fs::read_dir(dir).map_err(io)?.next().is_some() {
+    // By default, the regular backups are in the data directory.
+    let backups = config.backups.as_ref().map(|backups| &backups.dir);
+    let mut entries = std::fs::read_dir(dir).map_err(io)?;
+    if entries.any(|entry| !entry.is_ok_and(|entry| Some(&entry.path()) == backups)) {
         return Err(FileError::Exists(dir.clone()));
     }
     read(path)?;

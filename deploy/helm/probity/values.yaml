@@ -49,6 +49,7 @@ coordinator:
   admissionPolicy: true
   # For the Service that all coordinators share.
   serviceAnnotations: {}
+  # Each volume also holds daily backups. `config: {backups: {keep: 0}}` disables them.
   storage:
     size: 10Gi
     # Empty: the cluster's default class.

@@ -6,6 +6,7 @@ use std::process::Command;
 use probity_test_support::skip_without;
 
 use super::up::{Up, good_runs, succeed};
+use crate::harness::small::SmallDisk;
 use crate::harness::{CommandOutput, answers_text, wait_for};
 
 fn files(up: &Up, dir: &str, suffix: &str) -> BTreeSet<String> {
@@ -74,6 +75,22 @@ fn backups_rotate_and_restore_the_history() {
         wait_for("new backups", || backups().difference(&before).nth(1).cloned());
         assert!(backups().is_superset(&before), "the backups of the lost server stay");
     }
+}
+
+#[test]
+fn backup_is_skipped_on_a_full_volume_and_the_latest_stays() {
+    let up = Up::new();
+    let Some(_disk) = SmallDisk::mount(&up.path("backups"), "8m") else { return };
+    up.write("up.yaml", "backups: {dir: backups, every: 1s, keep: 1}");
+    let _server = up.start(&[]);
+    wait_for("a backup", || files(&up, "backups", ".backup").pop_last());
+
+    std::fs::write(up.path("backups/other"), vec![1_u8; 7 << 20]).expect("a large file");
+
+    let status = || up.admin().run(&["status"]).out;
+    wait_for("the ticket", || status().contains("less than a quarter").then_some(()));
+    assert_eq!(files(&up, "backups", ".backup").len(), 1);
+    assert!(up.path("backups/other").exists());
 }
 
 #[test]

@@ -35,6 +35,13 @@ impl Archive {
         })
     }
 
+    /// The size of the files besides the state, with an allowance for their headers.
+    pub(crate) fn files_bytes(&self) -> u64 {
+        const HEADER_BYTES: u64 = 2_048;
+        let sizes = self.files.entries.iter().map(|(_, bytes)| bytes.as_ref().map_or(0, Vec::len));
+        sizes.map(|size| size as u64 + HEADER_BYTES).sum()
+    }
+
     /// Verifies the state, and writes the file. Returns its size in bytes.
     pub fn finish(self) -> Result<u64, ArchiveError> {
         let Archive { state, path, encryptor, mut files } = self;
