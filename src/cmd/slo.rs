@@ -186,8 +186,10 @@ fn counts(slo: &Slo) -> Option<String> {
         if amounts.excluded > 0.0 { format!(", {excluded} {EXCLUDED}") } else { String::new() };
     let of = if slo.probe.is_empty() { String::new() } else { format!(" of probe {}", slo.probe) };
     let slices = slo.slice_seconds.map(|slice| format!(" in slices of {}", duration(slice)));
+    let about = if slo.budget.estimated { "about " } else { "" };
     Some(format!(
-        "{}{of}{}: {good} good, {bad} bad{excluded}; there is data for {} of the window",
+        "{}{of}{}: {about}{good} good, {about}{bad} bad{excluded}; there is data for {} of the \
+         window",
         slo.unit,
         slices.unwrap_or_default(),
         duration(slo.covered_seconds)

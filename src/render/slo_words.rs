@@ -32,12 +32,13 @@ pub(crate) fn short_window(slo: &Slo) -> String {
     slo.period.as_ref().map_or_else(|| duration(slo.window_seconds), |period| period.name.clone())
 }
 
-/// The remaining budget: `13m23s (31%)`, or `unknown`.
+/// The remaining budget: `13m23s (31%)`, `at least 13m23s (31%)` or `unknown`.
 pub(crate) fn left(Slo { budget, unit, .. }: &Slo) -> String {
+    let bound = probity_api::at_least(budget.estimated);
     match budget.unknown {
         true => "unknown".to_owned(),
-        false if *unit == SloUnit::Composite => percent(budget.left_ppm),
-        false => format!("{} ({})", duration(budget.left_seconds), percent(budget.left_ppm)),
+        false if *unit == SloUnit::Composite => format!("{bound}{}", percent(budget.left_ppm)),
+        false => format!("{bound}{} ({})", duration(budget.left_seconds), percent(budget.left_ppm)),
     }
 }
 

@@ -137,7 +137,8 @@ fn to_stored(kind: ResourceKind, item: Item) -> serde_json::Result<Stored> {
         Health::Probe(from_value(item.status)?)
     } else if kind == ResourceKind::Slo {
         let slo: Slo = from_value(item.status)?;
-        Health::Slo(slo.left().filter(|_| slo.stale.is_none() && !slo.no_data))
+        let left = slo.left().filter(|_| slo.stale.is_none() && !slo.no_data);
+        Health::Slo { left, is_estimated: slo.budget.estimated }
     } else {
         Health::None
     };

@@ -125,7 +125,10 @@ pub(crate) const NOTIFYING: [ResourceKind; 4] =
 pub(crate) enum Health {
     Probe(Box<probity_api::Probe>),
     /// The share of the budget that is left, if it is known and current.
-    Slo(Option<f64>),
+    Slo {
+        left: Option<f64>,
+        is_estimated: bool,
+    },
     None,
 }
 

@@ -71,8 +71,9 @@ pub(crate) fn update(
                 up = health::verdict(key, probe, stored.diagnosis.as_ref());
                 new.target = Some(shorten(&probe.target));
             }
-            Health::Slo(left) => {
-                new.budget_left = left.map(|l| format!("{}%", (l * 100.0).floor()))
+            Health::Slo { left, is_estimated } => {
+                let bound = probity_api::at_least(*is_estimated);
+                new.budget_left = left.map(|l| format!("{bound}{}%", (l * 100.0).floor()))
             }
             Health::None => {}
         }

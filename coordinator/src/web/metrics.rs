@@ -66,6 +66,8 @@ probity_server::metrics! {
         "The objective; absent for a composite SLO.";
     BUDGET_LEFT: Gauge "probity_slo_budget_left_ratio" [namespace, slo]
         "The fraction of the error budget that is left; absent while it is unknown.";
+    BUDGET_ESTIMATED: Gauge "probity_slo_budget_estimated" [namespace, slo]
+        "Whether the remaining budget is a lower bound.";
     STALE: Gauge "probity_slo_data_stale" [namespace, slo]
         "Whether the budget and the burn rates may lack recent failures.";
     PAST_READ: Gauge "probity_slo_past_read_ratio" [namespace, slo]
@@ -283,6 +285,7 @@ async fn slos(node: &Node, out: &mut Scrape) -> Result<(), ProposeError> {
     let simple = slos.clone().filter(|(_, s)| s.unit != SloUnit::Composite);
     out.add(&OBJECTIVE, simple.clone().map(|(slo, s)| (slo, f64::from(s.target_ppm) / 1e6)));
     out.add(&BUDGET_LEFT, slos.clone().filter_map(|(slo, s)| Some((slo, s.left()?))));
+    out.add(&BUDGET_ESTIMATED, slos.clone().map(|(slo, s)| (slo, f64::from(s.budget.estimated))));
     out.add(&STALE, slos.clone().map(|(slo, s)| (slo, f64::from(s.stale.is_some()))));
     let of_metrics = simple.filter(|(_, s)| s.probe.is_empty());
     let read = |s: &Slo| s.progress_ppm.map_or(1.0, |ppm| ppm as f64 / 1e6);

@@ -2,7 +2,9 @@
 
 use std::process::ExitCode;
 
-use probity_api::{Answer, BudgetPart, BudgetPartKind, BudgetUse, List, Object, Slo, SloUnit};
+use probity_api::{
+    Answer, BudgetPart, BudgetPartKind, BudgetUse, List, Object, Slo, SloUnit, at_least,
+};
 use probity_proto::percent;
 use serde_json::Value;
 
@@ -54,9 +56,15 @@ fn decide(answer: &Answer<List<BudgetUse>>, min_left_ppm: u32) -> Result<String,
     let (_, (name, least)) = judged
         .min_by_key(|(_, (_, slo))| slo.budget.left_ppm)
         .ok_or("No: the SLO has no budget yet.")?;
-    let (left, min) = (percent(least.budget.left_ppm), percent(min_left_ppm));
+    let is_estimated = least.budget.estimated;
+    let left = format!("{}{}", at_least(is_estimated), percent(least.budget.left_ppm));
+    let min = percent(min_left_ppm);
     match least.budget.left_ppm >= i64::from(min_left_ppm) {
         true => Ok(format!("Yes: {left} of the budget of {name} is left, and {min} is required.")),
+        false if is_estimated => Err(format!(
+            "No: as little as {} of the budget of {name} may be left, but {min} is required.",
+            percent(least.budget.left_ppm.max(0))
+        )),
         false if least.is_spent() => Err(format!("No: the budget of {name} is spent.")),
         false => Err(format!("No: {left} of the budget of {name} is left, but {min} is required.")),
     }
@@ -84,9 +92,11 @@ fn lines(Object { metadata, status, .. }: &Object<BudgetUse>) -> Vec<Line> {
         return vec![format!("The budget of {name} is not known: {why}.").into()];
     }
     let mut lines = vec![Line::from(format!(
-        "{name} has spent {} of its budget {}, and {} is left.",
+        "{name} has spent {}{} of its budget {}, and {}{} is left.",
+        if slo.budget.estimated { "at most " } else { "" },
         percent::exact(slo.budget.spent_ppm),
         window(slo),
+        at_least(slo.budget.estimated),
         percent::exact(u64::try_from(slo.budget.left_ppm).unwrap_or(0)),
     ))];
     let delay = slo.delay_seconds.filter(|seconds| *seconds > USUAL_DELAY_SECONDS_MAX);
@@ -102,7 +112,8 @@ fn lines(Object { metadata, status, .. }: &Object<BudgetUse>) -> Vec<Line> {
     let bad = format!("BAD {}", bad.to_uppercase());
     let mut table = Table::new(&["SPENT ON", "BUDGET", &bad, "BEGAN (UTC)", "LASTED"]);
     for part in parts {
-        table.row(row(part, percent::exact(part.spent_ppm), &slo.unit));
+        let bound = if part.estimated && part.bad.is_none() { "at most " } else { "" };
+        table.row(row(part, format!("{bound}{}", percent::exact(part.spent_ppm)), &slo.unit));
     }
     for part in &status.excluded {
         table.row(row(part, "excluded".to_owned(), &slo.unit));

@@ -79,7 +79,8 @@ fn cost_line(cost: &probity_api::PlannedCost) -> Line {
     let full = if full < 0.1 { "less than 0.1".to_owned() } else { format!("{full:.1}") };
     let (verb, but) =
         if cost.excluded { ("would cost", ", but is excluded") } else { ("costs", "") };
-    format!("budget of {}: a full outage {verb} {full}%{but}; {left:.1}% is left", cost.slo).into()
+    let left = format!("{}{left:.1}%", probity_api::at_least(cost.estimated));
+    format!("budget of {}: a full outage {verb} {full}%{but}; {left} is left", cost.slo).into()
 }
 
 /// The lines for a person who waits. Later lines only add to the earlier ones.

@@ -52,6 +52,7 @@ const TITLES: [(&str, &str); 39] = [
     ("raft_leader", "Leading member"),
     ("replica_slow_looks_total", "Slow reads of the state"),
     ("runs_accounted_total", "Runs with a known outcome"),
+    ("slo_budget_estimated", "Estimated budgets"),
     ("slo_budget_left_ratio", "Budget left"),
     ("slo_burn_rate", "Burn rate of each rule"),
     ("slo_data_stale", "Stale data of SLOs"),

@@ -133,6 +133,7 @@ pub fn plan_json(state: &State, of: &GameDayPlan, candidates: &[Vec<Candidate>])
         slo: cost.slo,
         full_outage_ppm: cost.full_outage_ppm,
         left_ppm: cost.left_ppm,
+        estimated: cost.is_estimated,
         excluded: cost.is_excluded,
     };
     let mut warnings = gameday::preview::warnings(state, of);

@@ -75,7 +75,8 @@ fn read_row(state: &State, ranked: &Ranked, answers: &Answers) -> Option<ProbeRo
     let (namespace, name) = &ranked.key;
     let probe = state.resources.get(&resource_key(ResourceKind::Probe.name(), namespace, name))?;
     let spent = slo::of_probe(state, namespace, name)
-        .filter_map(|(slo, _)| slo::budget_spent_ppm(state, namespace, &slo.name));
+        .filter_map(|(slo, _)| slo::budget_spent_at_most(state, namespace, &slo.name))
+        .max_by_key(|spent| spent.ppm);
     let is_unnotified = alerting::is_unnotified(state, namespace, name);
     let mut row = ProbeRow {
         metadata: Metadata {
@@ -87,7 +88,8 @@ fn read_row(state: &State, ranked: &Ranked, answers: &Answers) -> Option<ProbeRo
         state: ranked.state.clone(),
         targets: ranked.targets,
         targets_down: ranked.targets_down,
-        budget_left: spent.max().map(|ppm| 1.0 - ppm as f64 / 1e6),
+        budget_left: spent.map(|spent| 1.0 - spent.ppm as f64 / 1e6),
+        is_budget_estimated: spent.is_some_and(|spent| spent.is_estimated),
         is_unnotified,
         can_page: !is_unnotified && can_page(state, probe, answers),
         ..ProbeRow::default()

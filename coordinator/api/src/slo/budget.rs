@@ -54,6 +54,10 @@ pub(super) fn read(state: &State, namespace: &str, name: &str, now_us: i64) -> O
 pub(super) fn divide(Found { mut budget, counts }: Found) -> BudgetUse {
     if let Some(counts) = counts {
         (budget.parts, budget.excluded) = (spent(&counts), excluded(&counts));
+        let spent_ppm = budget.slo.budget.spent_ppm.saturating_sub(counts.explain.spent_ppm);
+        if spent_ppm > 0 {
+            budget.parts.push(BudgetPart { spent_ppm, ..window_start() });
+        }
     }
     budget.parts.sort_by_key(|part| (part.kind == BudgetPartKind::Rest, Reverse(part.spent_ppm)));
     budget
@@ -90,17 +94,19 @@ fn excluded(Counts { explain, around, excluded_bad, .. }: &Counts) -> Vec<Budget
 
 fn of_composite(state: &State, namespace: &str, spec: &SloSpec, spent_ppm: u64) -> Vec<BudgetPart> {
     let weighted = spec.parts.iter().map(|part| {
-        let spent_ppm = slo::budget_spent_ppm(state, namespace, &part.slo).unwrap_or(0);
-        (&part.slo, spent_ppm.min(u64::from(u32::MAX)).saturating_mul(part.weight_milli))
+        let spent = slo::budget_spent_at_most(state, namespace, &part.slo);
+        let spent_ppm = spent.map_or(0, |spent| spent.ppm.min(u64::from(u32::MAX)));
+        let estimated = spent.is_some_and(|spent| spent.is_estimated);
+        (&part.slo, spent_ppm.saturating_mul(part.weight_milli), estimated)
     });
     let weighted: Vec<_> = weighted.collect();
-    let mut left = weighted.iter().fold(0, |sum: u64, (_, own)| sum.saturating_add(*own));
+    let mut left = weighted.iter().fold(0, |sum: u64, (_, own, _)| sum.saturating_add(*own));
     let mut left_ppm = spent_ppm;
-    let part = |(name, own): (&String, u64)| {
+    let part = |(name, own, estimated): (&String, u64, bool)| {
         let spent_ppm = share(left_ppm, own.min(left), left);
         (left, left_ppm) = (left.saturating_sub(own), left_ppm - spent_ppm);
         let kind = BudgetPartKind::Objective;
-        BudgetPart { kind, name: name.clone(), spent_ppm, ..BudgetPart::default() }
+        BudgetPart { kind, name: name.clone(), spent_ppm, estimated, ..BudgetPart::default() }
     };
     weighted.into_iter().map(part).collect()
 }
@@ -135,6 +141,16 @@ fn rest(unit: CountUnit, bad: u64) -> BudgetPart {
         kind: BudgetPartKind::Rest,
         name: "other failures".to_owned(),
         bad: Some(status::amount(unit, bad)),
+        ..BudgetPart::default()
+    }
+}
+
+/// What an estimated budget counts in addition to the causes.
+fn window_start() -> BudgetPart {
+    BudgetPart {
+        kind: BudgetPartKind::Rest,
+        name: "failures that may have left the window".to_owned(),
+        estimated: true,
         ..BudgetPart::default()
     }
 }

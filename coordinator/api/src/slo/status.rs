@@ -6,7 +6,7 @@
 use jiff::tz::TimeZone;
 use probity_api::{self as wire, Object, SloUnit};
 use probity_coordinator_node::dates;
-use probity_core::slo::{self, Explain, RuleExplain};
+use probity_core::slo::{self, Explain, RuleExplain, Spent};
 use probity_core::{State, path_key, resource_key};
 use probity_proto::ResourceKind;
 use probity_proto::v1::resource::Spec;
@@ -111,6 +111,7 @@ pub fn of(state: &State, namespace: &str, name: &str) -> Option<wire::Slo> {
     let mut explain = slo::explain(state, namespace, name)?;
     let (resource, spec) = slo::find(state, namespace, name)?;
     explain.is_known &= !freshness::is_impossible(state, namespace, name, spec);
+    let spent = slo::budget_spent_at_most(state, namespace, name).filter(|_| explain.is_known);
     let unit = unit(spec);
     let (is_runs, has_counts) = (unit == SloUnit::Runs, unit != SloUnit::Composite);
     let slo::Burn { planned, good, bad, missed, .. } = explain.window;
@@ -137,7 +138,7 @@ pub fn of(state: &State, namespace: &str, name: &str) -> Option<wire::Slo> {
         slice_target_ppm: (spec.objectives.first())
             .filter(|_| spec.method() == probity_proto::v1::BudgetingMethod::Timeslices)
             .map(|objective| objective.slice_target_ppm),
-        budget: budget(&explain, has_counts, share_of_count(state, namespace, name)),
+        budget: budget(&explain, spent, has_counts, share_of_count(state, namespace, name)),
         window: match is_runs {
             true => wire::Window { planned, good, bad, missed, excluded: explain.excluded },
             false => wire::Window::default(),
@@ -170,22 +171,28 @@ fn covered_ppm(explain: &Explain, spec: &SloSpec, feed: &Feed) -> Option<u64> {
     Some((u128::from(explain.covered_us) * 1_000_000).checked_div(read_us)?.min(1_000_000) as u64)
 }
 
-fn budget(explain: &Explain, has_counts: bool, share_of_count: Option<f64>) -> wire::Budget {
+fn budget(
+    explain: &Explain,
+    spent: Option<Spent>,
+    has_counts: bool,
+    share_of_count: Option<f64>,
+) -> wire::Budget {
     let total_seconds = if has_counts { seconds_u(explain.budget_us) } else { 0.0 };
-    if !explain.is_known {
+    let Some(spent) = spent else {
         return wire::Budget { unknown: true, total_seconds, ..wire::Budget::default() };
-    }
-    let left_ppm = 1_000_000 - i64::try_from(explain.spent_ppm).unwrap_or(i64::MAX);
+    };
+    let left_ppm = 1_000_000 - i64::try_from(spent.ppm).unwrap_or(i64::MAX);
     let counts = explain.window.good + explain.window.bad;
     // Without traffic, there are no events of which a share may be bad.
     let share = share_of_count.filter(|_| counts > 0 || explain.unit != CountUnit::MilliEvents);
     wire::Budget {
         unknown: false,
+        estimated: spent.is_estimated,
         total_seconds,
         total: share.map(|share| amount(explain.unit, 1) / share),
         left_seconds: (total_seconds * left_ppm as f64).trunc() / 1e6,
         left_ppm,
-        spent_ppm: explain.spent_ppm,
+        spent_ppm: spent.ppm,
     }
 }
 

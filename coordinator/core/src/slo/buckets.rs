@@ -184,6 +184,16 @@ pub(crate) fn sum_times(series: &BucketSeries, from_us: i64, until_us: i64, end_
     zip(zip(whole, before(until_us), u64::saturating_add), before(from_us), u64::saturating_sub)
 }
 
+/// The finest series that still has all counts of the hour around `at_us`.
+pub(super) fn finest_with_hour(ledger: &LedgerRecord, at_us: i64) -> Option<&BucketSeries> {
+    let (hour, start_us) = (index_of(at_us, HOUR_US), floor(at_us, HOUR_US));
+    let all = sum(with_width(ledger, HOUR_US)?, hour, hour);
+    ledger.series.iter().find(|series| {
+        let own = net(ledger, sum_times(series, start_us, start_us + HOUR_US as i64, i64::MAX));
+        HOUR_US.is_multiple_of(series.width_us) && (own.good, own.bad) == (all.good, all.bad)
+    })
+}
+
 /// Sums a ledger from `from_us` until before `until_us`. The hours at both edges are taken from the
 /// finest series that still has all of them. The ledger has no counts after `end_us`.
 pub(crate) fn between(ledger: &LedgerRecord, from_us: i64, until_us: i64, end_us: i64) -> Bucket {
@@ -192,13 +202,7 @@ pub(crate) fn between(ledger: &LedgerRecord, from_us: i64, until_us: i64, end_us
         if from_us >= until_us {
             return Bucket::default();
         }
-        let (hour, start_us) = (index_of(from_us, HOUR_US), floor(from_us, HOUR_US));
-        let all = sum(hourly, hour, hour);
-        let is_whole = |series: &&BucketSeries| {
-            let own = net(ledger, sum_times(series, start_us, start_us + HOUR_US as i64, i64::MAX));
-            HOUR_US.is_multiple_of(series.width_us) && (own.good, own.bad) == (all.good, all.bad)
-        };
-        sum_times(ledger.series.iter().find(is_whole).unwrap_or(hourly), from_us, until_us, end_us)
+        sum_times(finest_with_hour(ledger, from_us).unwrap_or(hourly), from_us, until_us, end_us)
     };
     let until_us = until_us.min(end_us);
     let first_us = ceil(from_us, HOUR_US).min(until_us);

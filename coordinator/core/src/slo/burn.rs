@@ -247,7 +247,7 @@ fn of_composite(
     sum
 }
 
-fn with_ledger<'a>(
+pub(super) fn with_ledger<'a>(
     state: &'a State,
     namespace: &str,
     name: &str,
@@ -258,6 +258,13 @@ fn with_ledger<'a>(
 /// Whether the budget of an objective is that of the last hourly buckets of its runs.
 fn is_rolling_runs(slo: &SloSpec) -> bool {
     counts_runs(slo) && slo.calendar.is_none()
+}
+
+/// The time of those buckets. The last one is the present hour.
+pub(super) fn rolling_hours(slo: &SloSpec, now: i64) -> Range<i64> {
+    let hours_us = slo.window_us.div_ceil(HOUR_US) * HOUR_US;
+    let end_us = buckets::floor(now, HOUR_US) + HOUR_US as i64;
+    (end_us - hours_us as i64).max(0)..end_us
 }
 
 /// Returns the counts from `from_us` until before `until_us`, from the finest buckets that are
@@ -292,10 +299,8 @@ pub fn window_counts(state: &State, namespace: &str, name: &str) -> Option<Burn>
 pub fn excluded_counts(state: &State, namespace: &str, name: &str) -> Option<Bucket> {
     let (record, slo) = with_ledger(state, namespace, name)?;
     if is_rolling_runs(slo) {
-        let hours_us = slo.window_us.div_ceil(HOUR_US) * HOUR_US;
-        let end_us = buckets::floor(state.now(), HOUR_US) + HOUR_US as i64;
-        let time = (end_us - hours_us as i64).max(0)..end_us;
-        return Some(buckets::excluded_between(record, &time, end_us));
+        let time = rolling_hours(slo, state.now());
+        return Some(buckets::excluded_between(record, &time, time.end));
     }
     let time = buckets::window(record, state.now())?;
     Some(buckets::excluded_between(record, &time, buckets::end_us(record, state.now())))

@@ -30,6 +30,7 @@ pub(crate) mod recount;
 pub(crate) mod references;
 mod retention;
 pub(crate) mod slices;
+mod window_start;
 
 pub use buckets::offset_surplus;
 pub(crate) use burn::budget_burnt_ppm;
@@ -40,6 +41,8 @@ pub use burn::{
 pub use explain::{Explain, RuleExplain, explain};
 pub use forecast::budget_gone_at_us;
 pub use recency::{LATE_US_MAX, READ_DELAY_US, delay_us};
+pub(crate) use window_start::budget_spent_for_gate;
+pub use window_start::{Spent, budget_spent_at_most};
 
 pub use crate::state::slos::{
     counts_runs, find, objectives_of, of_probe, slice_us, slo_name, split_group, unit,

@@ -93,4 +93,6 @@ rules! {
     LostPages = 8;
     /// A drill expects a probe with `reuse` to look up its target again if it uses TLS.
     TlsReconnects = 8;
+    /// A game day starts and aborts by the most that an SLO can have spent of its budget.
+    WorstBudget = 8;
 }

@@ -317,3 +317,31 @@ fn full_ledger_is_small() {
     let bytes: usize = series.iter().map(bytes).sum();
     assert!(bytes < 28_000, "{bytes} bytes");
 }
+
+#[test]
+fn worst_case_counts_an_outage_on_either_side_of_the_window_start() {
+    // The window begins in the middle of a bucket. Each outage has 12,000 bad requests.
+    for (offset_us, is_estimated) in [(0, true), (-2 * MINUTE, true), (DAY, false)] {
+        let mut world = world_with(spec());
+        world.pass(floor(world.time_us, HOUR) + HOUR + 7 * MINUTE - world.time_us);
+        let from_us = world.time_us - 30 * DAY + offset_us;
+        let traffic = |at_us: i64| {
+            if (from_us..from_us + 2 * MINUTE).contains(&at_us) { (0, 100) } else { (100, 0) }
+        };
+
+        read_past(&mut world, "web", &traffic);
+
+        let spent = slo::budget_spent_at_most(&world.state, "default", "web").expect("a budget");
+        assert!((46_296..46_400).contains(&spent.ppm), "{offset_us}: {spent:?}");
+        assert_eq!(spent.is_estimated, is_estimated, "{offset_us}");
+    }
+}
+
+#[test]
+fn healthy_budget_is_not_estimated() {
+    let world = healthy_world(spec());
+
+    let spent = slo::budget_spent_at_most(&world.state, "default", "web");
+
+    assert_eq!(spent, Some(slo::Spent { ppm: 0, is_estimated: false }));
+}

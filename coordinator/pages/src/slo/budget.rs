@@ -4,7 +4,7 @@ use jiff::{SignedDuration, Timestamp};
 use maud::{Html, html};
 use probity_api::{Slo, SloUnit};
 
-use super::words::{amount, bad_amount, counted, window};
+use super::words::{amount, bad_amount, counted, left_share, window};
 use crate::health::outage_cells::{cells, headers, link};
 use crate::ui::charts::{Axis, Label, Plot, labels, lane, pc, readout, seconds};
 use crate::ui::surroundings::{Event, EventKind, Spending, Surroundings};
@@ -77,6 +77,9 @@ pub(super) fn budget(slo: &Slo, spending: &Spending, around: &Surroundings, now:
         }
         section {
             h2 { "Budget consumption" }
+            @if slo.budget.estimated {
+                p.note { "The budget also counts failures that may have just left the window." }
+            }
             @if amounts.bad <= 0.0 {
                 p.dim { "No failure counts in this window." }
             } @else {
@@ -133,7 +136,7 @@ fn chart(slo: &Slo, spending: &Spending, spenders: &[Spender<'_>], now: Now<'_>)
         None => "Budget left, one window back and one ahead",
     };
     let drawing = plot.draw(title, &grid, &paths, &over);
-    let newest = percent(slo.left().unwrap_or_default());
+    let newest = left_share(slo);
     let value = html! { (readout(&newest, &left, percent)) " left" };
     axis.draw(now, "wide", &lane(&html! {}, &drawing, &value))
 }
@@ -172,7 +175,8 @@ fn shares(slo: &Slo, spenders: &[Spender<'_>]) -> Html {
     let (spent, left) = (1.0 - left, left.max(0.0));
     let named = spenders.iter().map(|s| (s.share, s.class(), s.letter.to_string()));
     let other = (spent - spenders.iter().map(|s| s.share).sum::<f64>()).max(0.0);
-    let rest = [(other, "al", String::new()), (left, "lf", format!("{} left", percent(left)))];
+    let label = format!("{}{} left", probity_api::at_least(slo.budget.estimated), percent(left));
+    let rest = [(other, "al", String::new()), (left, "lf", label)];
     let mut end = 0.0;
     let parts = named.chain(rest).map(|(share, class, text)| {
         let width = share / spent.max(1.0);

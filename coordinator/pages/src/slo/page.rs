@@ -10,7 +10,7 @@ use super::budget;
 use super::periods;
 pub use super::periods::slo_report;
 use super::sensitivity;
-use super::words::{counted, exact_percent, goal, measures, window};
+use super::words::{counted, exact_percent, goal, left_share, measures, window};
 use crate::health::alert_handling::{Handling, source};
 use crate::ui::blocks::fold;
 use crate::ui::marks::{Mark, mark};
@@ -72,7 +72,8 @@ pub(crate) fn outlook(slo: &Slo, now: Now<'_>) -> Html {
     html! {
         @match slo.left() {
             None => "not known",
-            Some(left) if left > 0.0 => { (percent(left)) " left" }
+            Some(left) if left > 0.0 => { (left_share(slo)) " left" }
+            Some(_) if slo.budget.estimated => "possibly nothing left",
             Some(_) => "nothing left",
         }
         @if let Some(at) = slo.gone_at(now.at) { ", gone at " (moment(at, now)) }
@@ -112,11 +113,14 @@ fn head(view: &SloPage, now: Now<'_>) -> Head {
     let sentence = match (status.left(), status.gone_at(now.at)) {
         _ if status.no_data => format!("Too much data is missing or wrong to evaluate {name}."),
         (None, _) => format!("The budget of {name} is not known."),
+        _ if status.is_spent() && status.budget.estimated => {
+            format!("The budget of {name} may be spent.")
+        }
         _ if status.is_spent() => format!("The budget of {name} is spent."),
-        (Some(left), None) => format!("{name} has {} of its budget left.", percent(left)),
-        (Some(left), Some(at)) => format!(
+        (Some(_), None) => format!("{name} has {} of its budget left.", left_share(status)),
+        (Some(_), Some(at)) => format!(
             "{name} has {} of its budget left. At this rate it is gone at {}.",
-            percent(left),
+            left_share(status),
             moment(at, now)
         ),
     };
@@ -183,7 +187,7 @@ fn about(name: &str, slo: &Slo, now: Now<'_>) -> Html {
             (name) " asks for " (exact_percent(slo.target_ppm)) " good " (counted(&slo.unit)) " "
             (window(slo))
             @if let Some(has) = has.filter(|_| !slo.budget.unknown) {
-                ", and has " (exact_percent((has * 1e6) as u32))
+                ", and has " @if slo.budget.estimated { "about " } (exact_percent((has * 1e6) as u32))
             }
         }
         ". "

@@ -6,7 +6,7 @@ use probity_api::{Object, Slo, SloUnit};
 use probity_proto::{percent, times};
 
 use crate::ui::shell::probe_path;
-use crate::ui::words::{count, duration, text, thousands};
+use crate::ui::words::{count, duration, percent as rounded_percent, text, thousands};
 
 /// The noun for a unit: `runs`, `events` or `time`.
 pub(crate) fn counted(unit: &SloUnit) -> String {
@@ -26,6 +26,12 @@ pub(crate) fn bad_amount(unit: &SloUnit, bad: f64) -> String {
 /// A share with all its digits, because 99.995 % is another objective than 99.99 %.
 pub(crate) fn exact_percent(ppm: u32) -> String {
     format!("{}\u{a0}%", percent::number(ppm.into(), 4))
+}
+
+/// The remaining share of a known budget: `31 %`, or `at least 31 %`.
+pub(crate) fn left_share(slo: &Slo) -> String {
+    let share = rounded_percent(slo.left().unwrap_or_default());
+    format!("{}{share}", probity_api::at_least(slo.budget.estimated))
 }
 
 /// The window: `over 30 d`, or `in 2026-11 (Europe/London)`.

@@ -67,6 +67,9 @@ pub struct PlannedCost {
     pub full_outage_ppm: u64,
     /// The fraction of the budget that is left now.
     pub left_ppm: u64,
+    /// True if `leftPpm` is a lower bound.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub estimated: bool,
     /// Whether the scenario excludes its runs from the budget.
     pub excluded: bool,
 }

@@ -138,7 +138,7 @@ impl Slo {
         }
     }
 
-    /// Whether the budget is known to be spent.
+    /// Whether the budget is spent. An estimated budget counts by its worst case.
     pub fn is_spent(&self) -> bool {
         self.left().is_some_and(|left| left <= 0.0)
     }
@@ -162,6 +162,11 @@ impl Slo {
     pub fn gone_at(&self, now: Timestamp) -> Option<Timestamp> {
         self.budget_gone_at.map(|at| at.max(now))
     }
+}
+
+/// The words before a remaining budget: `at least ` if it is estimated, and otherwise none.
+pub fn at_least(is_estimated: bool) -> &'static str {
+    if is_estimated { "at least " } else { "" }
 }
 
 /// Says how much of an SLO's past was read from its source.
@@ -246,6 +251,11 @@ pub struct Budget {
     /// True if there is too little data to determine what is left, or if the counts cannot be
     /// right. The spent and the remaining budget are then both 0.
     pub unknown: bool,
+    /// True if failures lie so close to the start of a rolling window that they may have left it.
+    /// The budget then counts all of them, so at least this much is left. The SLO's `amounts` and
+    /// `window` are then estimates.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub estimated: bool,
     /// The whole budget, as the duration of a full outage. 0 for a composite.
     pub total_seconds: f64,
     /// The whole budget, in the unit of the SLO. Absent if it is not known, and for a composite.

@@ -70,9 +70,10 @@ pub(in crate::gameday) fn read(
         return (None, format!("slo {name} has no data"));
     }
     if let Some(left) = condition.budget_left_ppm.or(condition.budget_below_ppm) {
-        let spent = slo::budget_spent_ppm(state, namespace, name).unwrap_or(0);
-        let now = 1_000_000u64.saturating_sub(spent);
-        let what = format!("slo {name} has {} of its budget left", percent::exact(now));
+        let spent = slo::budget_spent_for_gate(state, namespace, name);
+        let now = 1_000_000u64.saturating_sub(spent.map_or(0, |spent| spent.ppm));
+        let bound = if spent.is_some_and(|spent| spent.is_estimated) { "at least " } else { "" };
+        let what = format!("slo {name} has {bound}{} of its budget left", percent::exact(now));
         let is_below = now < u64::from(left);
         return (Some(is_below == condition.budget_below_ppm.is_some()), what);
     }

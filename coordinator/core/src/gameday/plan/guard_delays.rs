@@ -82,7 +82,8 @@ fn of_probe(state: &State, plan: &GameDayPlan, guard: &Condition) -> Option<Stri
 
 fn of_budget(state: &State, plan: &GameDayPlan, guard: &Condition) -> Option<String> {
     let (namespace, name) = (&plan.namespace, &guard.slo);
-    let left_ppm = 1_000_000u64.saturating_sub(slo::budget_spent_ppm(state, namespace, name)?);
+    let spent = slo::budget_spent_for_gate(state, namespace, name)?;
+    let left_ppm = 1_000_000u64.saturating_sub(spent.ppm);
     let allowed_ppm = match (guard.budget_spent_ppm, guard.budget_below_ppm) {
         (Some(ppm), _) => u64::from(ppm),
         (None, Some(ppm)) => left_ppm.saturating_sub(ppm.into()),

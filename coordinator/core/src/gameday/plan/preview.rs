@@ -34,6 +34,8 @@ pub struct Cost {
     pub full_outage_ppm: u64,
     /// The share of the budget that is left now.
     pub left_ppm: u64,
+    /// Whether `left_ppm` is a lower bound.
+    pub is_estimated: bool,
     /// Whether `budget: exclude` covers this SLO.
     pub is_excluded: bool,
 }
@@ -43,11 +45,12 @@ pub fn costs(state: &State, plan: &GameDayPlan) -> Vec<Cost> {
     let faults_us: u64 = clocks::rounds(plan).map(|round| in_force_us(&plan.steps[round])).sum();
     let cost = |(name, _): (&str, &SloSpec)| {
         let whole_us = u128::from(slo::budget_us(state, &plan.namespace, name)?.max(1));
-        let spent = slo::budget_spent_ppm(state, &plan.namespace, name)?;
+        let spent = slo::budget_spent_at_most(state, &plan.namespace, name)?;
         Some(Cost {
             slo: name.to_owned(),
             full_outage_ppm: (u128::from(faults_us) * 1_000_000 / whole_us) as u64,
-            left_ppm: 1_000_000u64.saturating_sub(spent),
+            left_ppm: 1_000_000u64.saturating_sub(spent.ppm),
+            is_estimated: spent.is_estimated,
             is_excluded: slo::fault_periods::spares(state, plan, name),
         })
     };

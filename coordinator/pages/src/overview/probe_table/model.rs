@@ -53,6 +53,8 @@ pub struct ProbeRow {
     pub uptime: Option<f64>,
     /// The remaining share of the error budget of its worst SLO.
     pub budget_left: Option<f64>,
+    /// Whether `budget_left` is a lower bound.
+    pub is_budget_estimated: bool,
     /// Whether neither the probe nor an SLO has an alert for its outages.
     pub is_unnotified: bool,
     /// Whether an outage would page a receiver.

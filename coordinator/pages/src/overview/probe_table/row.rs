@@ -54,7 +54,13 @@ pub(super) fn row(site: &Site, probe: &ProbeRow) -> Html {
             td data-l="Uptime" { @if let Some(uptime) = probe.uptime { (percent(uptime)) } }
             td.budget data-l="Budget" {
                 @if let Some(left) = probe.budget_left {
-                    @if left > 0.0 { (percent(left)) } @else { b.warn-t { "Exhausted" } }
+                    @if left > 0.0 {
+                        (probity_api::at_least(probe.is_budget_estimated)) (percent(left))
+                    } @else if probe.is_budget_estimated {
+                        b.warn-t { "May be exhausted" }
+                    } @else {
+                        b.warn-t { "Exhausted" }
+                    }
                 }
             }
         }

@@ -41,7 +41,7 @@ fn low_budget(state: &State, plan: &GameDayPlan) -> Option<LaunchAttempt> {
     let named = watched::slos(plan);
     let slos = slos.chain(named.iter().filter_map(|name| slo::find(state, &plan.namespace, name)));
     let left = slos.filter_map(|(slo, _)| {
-        let spent_ppm = slo::budget_spent_ppm(state, &plan.namespace, &slo.name)?;
+        let spent_ppm = slo::budget_spent_for_gate(state, &plan.namespace, &slo.name)?.ppm;
         Some((1_000_000u64.saturating_sub(spent_ppm) as u32, &slo.name))
     });
     let (left_ppm, name) = left.min().filter(|(left_ppm, _)| *left_ppm < needed_ppm)?;
