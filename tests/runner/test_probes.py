@@ -145,15 +145,15 @@ class Probes(Case):
         })
         named = 'skipped, or expected to fail: "pays" and 1 more'
         cases = {
-            "lax": ("skip", [], "good", named),
-            "strict": ("skip", ["journey-skip"], "bad", named),
-            "fetch": ("fetch", [], "good", ""),
+            "lax": ("skip", ", allowSkips: true", "good", named),
+            "strict": ("skip", "", "bad", named),
+            "fetch": ("fetch", "", "good", ""),
         }
         resources = "\n---\n".join(
             f"apiVersion: probity/v1\nkind: Probe\nmetadata: {{name: {name}}}\n"
             f"spec: {{target: 'http://127.0.0.1:{closed.getsockname()[1]}/', interval: 5m, "
-            f"timeout: 1m, failOn: {fail_on}, browser: {{journey: p/{file}.spec.ts}}}}"
-            for name, (file, fail_on, *_) in cases.items()
+            f"timeout: 1m, browser: {{journey: p/{file}.spec.ts{fields}}}}}"
+            for name, (file, fields, *_) in cases.items()
         )
 
         found = self.probe(resources, self.write_config(journeys=[{"name": "p", "dir": "p"}]))

@@ -33,6 +33,7 @@ mod read;
 mod recognition;
 mod secret_name;
 mod stored_document;
+mod strict_defaults;
 pub mod target_url;
 pub mod template;
 pub mod url_keys;
@@ -61,6 +62,7 @@ pub use read::choose;
 pub use recognition::{has_gatus_endpoints, has_resources, resembles_resources};
 pub use secret_name::{kubernetes_secret, secret_name};
 pub use stored_document::{as_written, current_form};
+pub use strict_defaults::StrictDefault;
 
 use probity_input::{Node, tree};
 use probity_proto::v1::Resource;
@@ -99,9 +101,22 @@ pub struct ParsedResource {
     /// The name of its file.
     pub file: String,
     tree: Node,
+    strict_default: Option<StrictDefault>,
 }
 
 impl ParsedResource {
+    /// The default that the parser has added, and that a stored probe may lack.
+    pub fn strict_default(&self) -> Option<StrictDefault> {
+        self.strict_default
+    }
+
+    /// Gives the resource the meaning that it had before that default.
+    pub fn remove_strict_default(&mut self) {
+        if let Some(added) = self.strict_default.take() {
+            added.remove_from(&mut self.resource);
+        }
+    }
+
     /// Whether the document has the key at `path`, which is below its top level.
     pub fn has(&self, path: &str) -> bool {
         let parent = path.rsplit_once('.').map_or("", |(parent, _)| parent);
@@ -304,7 +319,8 @@ impl<'f> Reader<'f> {
         };
         let Some(tree) = converted else { return };
         let Some(tree) = self.parameters.prepare(tree, errors) else { return };
-        let Some(resource) = read(&tree, default_namespace, &mut self.parameters, errors) else {
+        let Some(mut resource) = read(&tree, default_namespace, &mut self.parameters, errors)
+        else {
             return;
         };
         if let Some(manifests) = &self.manifests {
@@ -320,7 +336,8 @@ impl<'f> Reader<'f> {
             );
         }
         if errors.is_empty() {
-            let parsed = ParsedResource { resource, file: file.name.clone(), tree };
+            let strict_default = StrictDefault::add_to(&mut resource, &tree);
+            let parsed = ParsedResource { resource, file: file.name.clone(), tree, strict_default };
             if let Some(percent) = errors.owned_slo.take() {
                 self.read_owned_slo(&parsed, &percent);
             }
@@ -340,7 +357,12 @@ impl<'f> Reader<'f> {
         self.errors.begin(&probe.file);
         let namespace = &probe.resource.namespace;
         if let Some(resource) = read(&tree, namespace, &mut self.parameters, &mut self.errors) {
-            self.owned_slos.push(ParsedResource { resource, file: probe.file.clone(), tree });
+            self.owned_slos.push(ParsedResource {
+                resource,
+                file: probe.file.clone(),
+                tree,
+                strict_default: None,
+            });
         }
     }
 
@@ -348,7 +370,7 @@ impl<'f> Reader<'f> {
     fn add_owned_slos(&mut self) {
         let key_of = |r: &Resource| key::joined(&[&r.kind, &r.namespace, &r.name]);
         let owned: BTreeSet<_> = self.owned_slos.iter().map(|slo| key_of(&slo.resource)).collect();
-        self.resources.retain(|ParsedResource { resource, file, tree }| {
+        self.resources.retain(|ParsedResource { resource, file, tree, .. }| {
             if resource.kind != ResourceKind::Slo || !owned.contains(&key_of(resource)) {
                 return true;
             }

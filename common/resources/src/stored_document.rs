@@ -24,6 +24,7 @@ pub(super) const SERVER_METADATA: &[&str] = &[
     "createdBy",
     "fromBrowser",
     "fileGone",
+    "legacyDefaults",
     // Kubernetes sets these.
     "uid",
     "resourceVersion",

@@ -30,6 +30,30 @@ fn journey_has_its_own_defaults_and_its_target_as_base_url() {
 }
 
 #[test]
+fn journey_fails_on_a_skipped_test_unless_it_allows_that() {
+    for (spec, expected) in [
+        ("browser: {journey: a/b}", &["journey-skip"][..]),
+        ("browser: {journey: a/b, allowSkips: false}", &["journey-skip"]),
+        ("browser: {journey: a/b}, failOn: any", &["any"]),
+        ("browser: {journey: a/b, allowSkips: true}", &[]),
+    ] {
+        assert_eq!(first_check(spec).0.fail_on, expected, "{spec}");
+    }
+}
+
+#[test]
+fn exported_journey_keeps_its_legacy_default() {
+    let text = "{apiVersion: probity/v1, kind: Probe, metadata: {name: a, legacyDefaults: true}, \
+                spec: {browser: {journey: a/b}}}";
+    let mut stored = read("browser: {journey: a/b}").resources.remove(0);
+    stored.remove_strict_default();
+
+    let copy = parse(&[SourceFile { name: "a".to_owned(), text: text.to_owned() }], "default");
+
+    assert_eq!(copy.resources[0].resource, stored.resource);
+}
+
+#[test]
 fn parameter_of_a_command_takes_the_target() {
     let (_, kind) = first_check("targets: [db], command: {name: a, with: {h: $(target.address)}}");
 
@@ -45,6 +69,7 @@ fn errors_are_refused() {
         ("browser: {journey: shop/../x.ts}", "PROJECT/FILE"),
         ("browser: {journey: a/b}, target: 'file:///etc'", "file:///etc"),
         ("browser: {journey: a/b}, target: 'http://a/$(secrets.b)'", "a secret cannot stand"),
+        ("browser: {journey: a/b, allowSkips: true}, failOn: any", "remove one of them"),
         ("browser: {journey: a/b}, retries: 1", "runs once"),
         ("browser: {journey: a/b}, family: both", "both families"),
         ("browser: {journey: a/b}, maxDuration: {tls: 1s}", "no phases"),

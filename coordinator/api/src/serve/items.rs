@@ -32,6 +32,7 @@ pub(crate) enum Picked {
 pub(crate) struct CopiedResource {
     pub(crate) resource: Resource,
     file_gone: bool,
+    legacy_defaults: bool,
 }
 
 pub(crate) enum ResourceStatus {
@@ -176,11 +177,16 @@ pub(crate) fn without_spec(live: &Live<'_>, r: &Resource) -> CopiedResource {
     };
     let key =
         ResourceKey { kind: r.kind.clone(), namespace: r.namespace.clone(), name: r.name.clone() };
-    CopiedResource { resource, file_gone: !r.from_browser && live.own_resources.is_gone(&key) }
+    CopiedResource {
+        resource,
+        file_gone: !r.from_browser && live.own_resources.is_gone(&key),
+        legacy_defaults: probity_resources::StrictDefault::lacked_by(r).is_some(),
+    }
 }
 
 /// A resource as it was applied.
-pub(crate) fn document(CopiedResource { resource: r, file_gone }: CopiedResource) -> Document {
+pub(crate) fn document(copied: CopiedResource) -> Document {
+    let CopiedResource { resource: r, file_gone, legacy_defaults } = copied;
     let mut applied: Value = serde_json::from_str(&r.document_json).unwrap_or_default();
     let mut take = |path: &str| applied.pointer_mut(path).map(Value::take);
     Document {
@@ -196,6 +202,7 @@ pub(crate) fn document(CopiedResource { resource: r, file_gone }: CopiedResource
             created_by: text(&r.created_by),
             from_browser: r.from_browser,
             file_gone,
+            legacy_defaults,
             annotations: take("/metadata/annotations"),
             display_name: take("/metadata/displayName"),
         },

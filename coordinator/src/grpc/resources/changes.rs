@@ -10,10 +10,12 @@ use probity_core::State;
 use probity_otel::work::WORK;
 use probity_proto::ResourceKind;
 use probity_proto::v1::*;
+use probity_resources::Parsed;
 use probity_rpc::v1::*;
 use tonic::{Request, Status};
 use tracing::{Instrument, info_span, instrument};
 
+use super::legacy_defaults;
 use super::review::Review;
 use crate::auth::Admitted;
 use crate::calendar::maintenance;
@@ -42,9 +44,8 @@ impl OperatorService {
         let (files, bytes) = (asked.files.len(), asked.files.iter().map(|f| f.text.len()).sum());
         let parse = info_span!(target: WORK, "parse", probity.files = files, probity.bytes = bytes);
         let place = self.parsing.begin(&caller, bytes)?;
-        let parsing = self.parsing.run(&caller, move || parse_request(asked, &admitted));
-        let (mut review, questions, candidates) =
-            parsing.instrument(parse).await.map_err(Status::internal)??;
+        let parsing = self.parse_change(&caller, asked, admitted);
+        let (mut review, questions, candidates) = parsing.instrument(parse).await?;
         drop(place);
         let secrets = &self.notifier.endpoints.secrets;
         review.file_warnings.extend(candidates.warnings(&self.node, secrets).await);
@@ -62,6 +63,22 @@ impl OperatorService {
             reply.review_json = self.review_pages(&caller, &namespace, edit, accepted).await?;
         }
         Ok(self.note_publications(reply))
+    }
+
+    /// Parses a change, and begins its review. Stored probes keep their legacy defaults.
+    async fn parse_change(
+        &self,
+        caller: &str,
+        mut asked: ApplyRequest,
+        admitted: Admitted,
+    ) -> Result<(Box<Review>, Questions, Candidates), Status> {
+        let parse = move || (parse_request(&mut asked, &admitted), asked, admitted);
+        let (parsed, asked, admitted) =
+            self.parsing.run(caller, parse).await.map_err(Status::internal)?;
+        let mut parsed = parsed?;
+        legacy_defaults::keep(&self.node, &mut parsed.resources).await?;
+        let begin = move || begin_review(parsed, asked, &admitted);
+        self.parsing.run(caller, begin).await.map_err(Status::internal)?
     }
 
     /// Adds a note for each StatusPage of a change: whether it is public, or how to publish it.
@@ -175,12 +192,8 @@ impl OperatorService {
 }
 
 /// Parses the files of a `probity apply` request, and checks that the caller may change the
-/// affected namespaces. Returns a `Review`, which later validates the resources against the
-/// cluster's state. Parsing can take seconds.
-fn parse_request(
-    mut asked: ApplyRequest,
-    admitted: &Admitted,
-) -> Result<(Box<Review>, Questions, Candidates), Status> {
+/// affected namespaces. Parsing can take seconds.
+fn parse_request(asked: &mut ApplyRequest, admitted: &Admitted) -> Result<Parsed, Status> {
     let files: Vec<_> = std::mem::take(&mut asked.files)
         .into_iter()
         .map(|f| probity_resources::SourceFile { name: f.name, text: f.text })
@@ -215,6 +228,15 @@ fn parse_request(
     if asked.prune {
         parsed.check_prune().map_err(Status::invalid_argument)?;
     }
+    Ok(parsed)
+}
+
+/// Returns a `Review`, which later validates the resources against the cluster's state.
+fn begin_review(
+    parsed: Parsed,
+    asked: ApplyRequest,
+    admitted: &Admitted,
+) -> Result<(Box<Review>, Questions, Candidates), Status> {
     let questions = Questions::of(&parsed);
     // The review of pages has its own notes about secrets.
     let has_review = asked.dry_run && asked.review;

@@ -5,6 +5,7 @@ pub(crate) mod change_report;
 mod changes;
 mod fault_rights;
 mod file_problems;
+mod legacy_defaults;
 mod owned_slos;
 pub(crate) mod paging_review;
 mod placements;

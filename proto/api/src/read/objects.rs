@@ -126,6 +126,9 @@ pub struct Metadata {
     /// True if the files of `up` no longer define the resource. It is active until it is deleted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub file_gone: bool,
+    /// True if a probe keeps a more lenient default of an earlier release. `apply` obeys it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub legacy_defaults: bool,
     /// The `metadata.annotations` as they were applied.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub annotations: Option<Value>,

@@ -146,7 +146,7 @@ fields! {
         /// A command that a runner offers, such as a Nagios plugin.
         command: Option<Kind> = object(runner::command).map(Kind::Command),
         /// A journey: a Playwright test file that a runner offers. The target is its baseURL.
-        browser: Option<Kind> = object(runner::browser).map(Kind::Browser),
+        browser: Option<runner::Journey> = object(runner::browser),
         /// The registration of a domain. The prober asks its registry once a day (RDAP).
         domain: Option<Kind> = object(domain::domain).map(Kind::Domain).switch(),
     }
@@ -247,7 +247,7 @@ fn take_kind(f: &mut ProbeFields) -> Option<Kind> {
         ProbeKind::Websocket => f.websocket.take(),
         ProbeKind::Push => f.push.take(),
         ProbeKind::Command => f.command.take(),
-        ProbeKind::Browser => f.browser.take(),
+        ProbeKind::Browser => f.browser.take().map(|journey| Kind::Browser(journey.check)),
         ProbeKind::Domain => f.domain.take(),
     })
 }
@@ -272,6 +272,7 @@ fn apply_slower_defaults(f: &mut ProbeFields) {
 fn probe(mut f: ProbeFields, errors: &mut ValidationErrors) -> Option<ProbeSpec> {
     static USUAL_HTTP: LazyLock<HttpCheck> = LazyLock::new(|| object(http::http).value_of("{}"));
     apply_slower_defaults(&mut f);
+    let allow_skips = f.browser.as_ref().and_then(|journey| journey.allow_skips);
     let given = take_kind(&mut f);
     let here = &f.here;
     let url = f.target.clone().filter(|target| is_url(target));
@@ -315,6 +316,7 @@ fn probe(mut f: ProbeFields, errors: &mut ValidationErrors) -> Option<ProbeSpec>
     spec.secrets = secrets::names(&spec, &here.at(), errors);
     push::complete(&mut spec);
     runner::complete(&mut spec, here, errors);
+    runner::apply_allow_skips(allow_skips, &mut spec, here, errors);
     spec.alerts = alerts::alerts(&f.alerts, &spec, errors);
     let kind = spec.kind.as_ref()?.kind.as_ref().filter(|_| here.keeps_rules)?;
     if errors.is_empty() {

@@ -10,6 +10,7 @@ use probity_proto::v1::*;
 
 use crate::credentials::secret;
 use crate::define::*;
+use crate::strict_defaults;
 
 /// The default interval and timeout of a journey. The second is that of Playwright.
 pub(super) const JOURNEY_INTERVAL_US: u64 = 300 * SECOND_US;
@@ -54,6 +55,8 @@ fields! {
         trace: bool = flag().or("false"),
         /// Let drills run the journey against the real site, up to four times for each host.
         allow_drills: bool = flag().or("false"),
+        /// Let a run be good although a test is skipped, or fails as test.fail expects.
+        allow_skips: Option<bool> = flag().by_default("false"),
     }
 }
 
@@ -130,8 +133,15 @@ pub(super) fn command(f: CommandFields, _: &mut ValidationErrors) -> CommandChec
     CommandCheck { name: f.name, parameters: f.with, secrets: f.secrets, ..Default::default() }
 }
 
-pub(super) fn browser(f: BrowserFields, _: &mut ValidationErrors) -> BrowserCheck {
-    BrowserCheck {
+/// What `browser:` says.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Journey {
+    pub(super) check: BrowserCheck,
+    pub(super) allow_skips: Option<bool>,
+}
+
+pub(super) fn browser(f: BrowserFields, _: &mut ValidationErrors) -> Journey {
+    let check = BrowserCheck {
         journey: f.journey,
         project: f.project.unwrap_or_default(),
         grep: f.grep.unwrap_or_default(),
@@ -142,6 +152,24 @@ pub(super) fn browser(f: BrowserFields, _: &mut ValidationErrors) -> BrowserChec
         allow_drills: f.allow_drills,
         vital_limits: f.vitals,
         ..BrowserCheck::default()
+    };
+    Journey { check, allow_skips: f.allow_skips }
+}
+
+/// Applies a written `allowSkips`. Without one, [`strict_defaults`] decides.
+pub(super) fn apply_allow_skips(
+    allow_skips: Option<bool>,
+    spec: &mut ProbeSpec,
+    here: &Here,
+    errors: &mut ValidationErrors,
+) {
+    match allow_skips {
+        Some(false) => strict_defaults::fail_on_skips(spec),
+        Some(true) if strict_defaults::fails_on_skips(spec) => {
+            let message = "failOn makes a run with a skipped test bad";
+            here.reject(errors, "browser.allowSkips", message, "remove one of them");
+        }
+        Some(true) | None => {}
     }
 }
 

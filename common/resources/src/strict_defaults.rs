@@ -1,0 +1,70 @@
+//! Defaults that make a probe stricter than in earlier releases.
+//!
+//! The parser gives such a default to each probe that leaves the choice open. A stored probe that
+//! lacks it must keep its meaning, so the coordinator takes it back when that probe is applied
+//! again. The read API shows such a probe with `metadata.legacyDefaults`, which the parser obeys,
+//! so that a copy in another cluster means the same.
+
+use probity_input::Node;
+use probity_proto::v1::check_kind::Kind;
+use probity_proto::v1::resource::Spec;
+use probity_proto::v1::{ProbeSpec, Resource};
+use serde_json::Value;
+
+use crate::made_nodes::value_at;
+use crate::oddity::{ANY, Oddity};
+
+/// A default that probes from earlier releases lack.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StrictDefault {
+    /// A journey fails on a skipped test.
+    JourneySkip,
+}
+
+impl StrictDefault {
+    /// The default that a resource lacks, although its document leaves the choice open.
+    pub fn lacked_by(resource: &Resource) -> Option<StrictDefault> {
+        let Some(Spec::Probe(probe)) = &resource.spec else { return None };
+        let kind = probe.kind.as_ref()?.kind.as_ref()?;
+        if !matches!(kind, Kind::Browser(_)) || fails_on_skips(probe) {
+            return None;
+        }
+        let document: Value = serde_json::from_str(&resource.document_json).ok()?;
+        document["spec"]["browser"]["allowSkips"].is_null().then_some(StrictDefault::JourneySkip)
+    }
+
+    /// Adds the default that a resource lacks, unless its `document` asks for the legacy defaults.
+    pub(crate) fn add_to(resource: &mut Resource, document: &Node) -> Option<StrictDefault> {
+        if value_at(document, "metadata.legacyDefaults").and_then(Node::text) == Some("true") {
+            return None;
+        }
+        let lacked = StrictDefault::lacked_by(resource)?;
+        let Some(Spec::Probe(probe)) = &mut resource.spec else { return None };
+        match lacked {
+            StrictDefault::JourneySkip => fail_on_skips(probe),
+        }
+        Some(lacked)
+    }
+
+    /// Undoes [`StrictDefault::add_to`].
+    pub(crate) fn remove_from(self, resource: &mut Resource) {
+        let Some(Spec::Probe(probe)) = &mut resource.spec else { return };
+        match self {
+            StrictDefault::JourneySkip => {
+                probe.fail_on.retain(|name| name != Oddity::JourneySkip.name());
+            }
+        }
+    }
+}
+
+/// Whether a skipped test makes a run of the probe bad.
+pub(crate) fn fails_on_skips(probe: &ProbeSpec) -> bool {
+    probe.fail_on.iter().any(|name| name == ANY || name == Oddity::JourneySkip.name())
+}
+
+/// Makes a run with a skipped test bad.
+pub(crate) fn fail_on_skips(probe: &mut ProbeSpec) {
+    if !fails_on_skips(probe) {
+        probe.fail_on.push(Oddity::JourneySkip.name().to_owned());
+    }
+}
