@@ -247,6 +247,8 @@ impl PushAddition {
         };
         push["grace"] = json!(as_in_files(&self.grace));
         push["token"] = json!({"secretRef": secret});
+        // A mail scanner that follows the URL must not report a good run.
+        push["postOnly"] = json!(true);
         let mut metadata = json!({"name": name_of(&self.name)});
         if metadata["name"] != self.name.trim() {
             metadata["displayName"] = json!(self.name.trim());
@@ -265,7 +267,7 @@ impl PushAddition {
         };
         let url = shell_word(&format!("{server}{}{token}/", push::PATH));
         let start = self.cron().map(|cron| format!("{cron} ")).unwrap_or_default();
-        format!("{start}COMMAND; curl -fsS -m 15 --retry 5 -o /dev/null {url}$?")
+        format!("{start}COMMAND; curl -fsS -d '' -m 15 --retry 5 -o /dev/null {url}$?")
     }
 }
 
