@@ -8,9 +8,10 @@
 use probity_input::Node;
 use probity_proto::v1::check_kind::Kind;
 use probity_proto::v1::resource::Spec;
-use probity_proto::v1::{ProbeSpec, Resource};
+use probity_proto::v1::{DnsCheck, ProbeSpec, Resource};
 use serde_json::Value;
 
+use crate::kinds::probe::expect_record;
 use crate::made_nodes::value_at;
 use crate::oddity::{ANY, Oddity};
 
@@ -19,6 +20,8 @@ use crate::oddity::{ANY, Oddity};
 pub enum StrictDefault {
     /// A journey fails on a skipped test.
     JourneySkip,
+    /// A DNS probe without `expect` needs a record of the queried type.
+    DnsRecord,
 }
 
 impl StrictDefault {
@@ -26,6 +29,10 @@ impl StrictDefault {
     pub fn lacked_by(resource: &Resource) -> Option<StrictDefault> {
         let Some(Spec::Probe(probe)) = &resource.spec else { return None };
         let kind = probe.kind.as_ref()?.kind.as_ref()?;
+        if let Kind::Dns(dns) = kind {
+            // An inverted probe fails on every response.
+            return (dns.expect.is_none() && !probe.invert).then_some(StrictDefault::DnsRecord);
+        }
         if !matches!(kind, Kind::Browser(_)) || fails_on_skips(probe) {
             return None;
         }
@@ -42,6 +49,10 @@ impl StrictDefault {
         let Some(Spec::Probe(probe)) = &mut resource.spec else { return None };
         match lacked {
             StrictDefault::JourneySkip => fail_on_skips(probe),
+            StrictDefault::DnsRecord => {
+                let dns = dns_of(probe)?;
+                dns.expect = Some(Box::new(expect_record(&dns.record_type)));
+            }
         }
         Some(lacked)
     }
@@ -53,8 +64,18 @@ impl StrictDefault {
             StrictDefault::JourneySkip => {
                 probe.fail_on.retain(|name| name != Oddity::JourneySkip.name());
             }
+            StrictDefault::DnsRecord => {
+                if let Some(dns) = dns_of(probe) {
+                    dns.expect = None;
+                }
+            }
         }
     }
+}
+
+fn dns_of(probe: &mut ProbeSpec) -> Option<&mut DnsCheck> {
+    let Kind::Dns(dns) = probe.kind.as_mut()?.kind.as_mut()? else { return None };
+    Some(dns)
 }
 
 /// Whether a skipped test makes a run of the probe bad.

@@ -21,6 +21,7 @@ mod runner_probes;
 mod schema;
 mod short_forms;
 mod spellings;
+mod stricter_rules;
 mod unusable_targets;
 mod unused_fields;
 mod zones;

@@ -260,7 +260,8 @@ async fn answer_from_a_wildcard_needs_the_proof_that_no_closer_name_exists() {
         .await;
         let anchor = zone.anchor();
         let spec = format!(
-            "target: {server}\ndns: {{name: a.shop.example, dnssec: {{anchors: ['{anchor}']}}}}"
+            "target: {server}\ndns: {{name: a.shop.example, dnssec: {{anchors: ['{anchor}']}}, \
+             expect: {{answer: {{minCount: 0}}}}}}"
         );
         let result = probe(&spec).await;
         assert_eq!(result.reason, reason, "{owner} {next}: {}", result.message);

@@ -118,6 +118,8 @@ impl Subject {
             Some(problem) => return Err(format!("{} ({})", problem.message, problem.hint)),
             None => {}
         }
+        // The file states the expected record, so that its reader sees it.
+        parsed.resources.iter_mut().for_each(|probe| probe.remove_strict_default());
         let Some(Spec::Probe(probe)) = parsed.resources.pop().and_then(|p| p.resource.spec) else {
             return Err(format!("invalid target {typed:?}"));
         };

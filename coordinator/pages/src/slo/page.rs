@@ -187,7 +187,8 @@ fn about(name: &str, slo: &Slo, now: Now<'_>) -> Html {
             (name) " asks for " (exact_percent(slo.target_ppm)) " good " (counted(&slo.unit)) " "
             (window(slo))
             @if let Some(has) = has.filter(|_| !slo.budget.unknown) {
-                ", and has " @if slo.budget.estimated { "about " } (exact_percent((has * 1e6) as u32))
+                ", and has " @if slo.budget.estimated { "about " }
+                (exact_percent((has * 1e6) as u32))
             }
         }
         ". "

@@ -188,8 +188,10 @@ impl Import {
                 (dns.expect.answer.matches only matches their data)",
             );
         }
+        // blackbox_exporter accepts an answer without records.
+        found["expect"] = json!({"answer": {"minCount": 0}});
         if !dns.valid_rcodes.is_empty() {
-            found["expect"] = json!({"rcodes": dns.valid_rcodes});
+            found["expect"]["rcodes"] = json!(dns.valid_rcodes);
         }
         found
     }

@@ -52,7 +52,8 @@ fields! {
         /// Validates the answer on the prober (RFC 4035). This needs additional queries to the same
         /// server, which must answer for the whole chain.
         dnssec: Option<DnssecValidation> = object(dnssec).switch(),
-        /// Requirements for a good response.
+        /// Requirements for a good response. Without any, the answer must have a record of the
+        /// queried type; answer: {minCount: 0} allows an empty answer.
         expect: Option<DnsExpect> = object(expect),
     }
     rules [Rule::any_of(&["name", "server"], "is missing").at("name").hint(
@@ -263,6 +264,14 @@ fn section(f: SectionFields, _: &mut ValidationErrors) -> DnsSectionExpect {
         ttl_min_s,
         ttl_max_s,
     }
+}
+
+/// Requires a record of one type. A server returns NOERROR without a record if the name has only
+/// records of other types.
+pub(crate) fn expect_record(record_type: &str) -> DnsExpect {
+    let records = Some(of_type(record_type));
+    let answer = DnsSectionExpect { min_count: 1, records, ..DnsSectionExpect::default() };
+    DnsExpect { answer: Some(answer), ..DnsExpect::default() }
 }
 
 /// Demands a type by a pattern for whole records, which the probers of all releases check.

@@ -46,6 +46,7 @@ use crate::read::At;
 
 use alerts::AlertFields;
 pub use assertion::{json_path, regex};
+pub(crate) use dns::expect_record;
 pub use dns_types::{rcode_name, record_type_name, record_type_number};
 pub use domain::registered_name;
 pub use http::{

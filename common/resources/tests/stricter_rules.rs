@@ -1,0 +1,30 @@
+//! Defaults and rules that apply only to new or changed resources.
+
+use probity_resources::{ParsedResource, SourceFile, StrictDefault, parse};
+
+fn probe(spec: &str) -> ParsedResource {
+    let text =
+        format!("apiVersion: probity/v1\nkind: Probe\nmetadata: {{name: a}}\nspec: {{{spec}}}");
+    let mut parsed = parse(&[SourceFile { name: "a".to_owned(), text }], "default");
+    assert_eq!(parsed.problems, [], "{spec}");
+    parsed.resources.remove(0)
+}
+
+#[test]
+fn dns_probe_without_expectations_needs_a_record() {
+    let plain = "target: 10.0.0.1, dns: {name: a.test, type: MX}";
+    let written = plain.replace("MX", "MX, expect: {answer: {minCount: 1, hasType: MX}}");
+    let lax = plain.replace("MX", "MX, expect: {answer: {minCount: 0}}");
+
+    assert_eq!(probe(plain).resource.spec, probe(&written).resource.spec);
+    assert_eq!(probe(&lax).strict_default(), None);
+}
+
+#[test]
+fn dns_probe_without_its_default_is_recognised() {
+    let mut stored = probe("target: 'dns://10.0.0.1/a.test'");
+
+    stored.remove_strict_default();
+
+    assert_eq!(StrictDefault::lacked_by(&stored.resource), Some(StrictDefault::DnsRecord));
+}
