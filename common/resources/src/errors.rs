@@ -14,6 +14,8 @@ use super::stored_document::Readings;
 /// Limit for the number of problems in one error report. Files that are applied together share one
 /// report.
 const PROBLEMS_MAX: usize = 100;
+/// Limit for the errors that each of thousands of valid documents keeps. One suffices to reject it.
+const IF_NEW_MAX: usize = 5;
 /// Limit for the characters of a message or a hint. A message quotes the invalid value, which can
 /// be megabytes long.
 const MESSAGE_CHARS_MAX: usize = 1_000;
@@ -36,6 +38,8 @@ pub(super) struct ValidationErrors {
     pub(super) null_is_empty: bool,
     /// Spellings that are accepted, but may not mean what their author expects.
     pub(super) warnings: Vec<Problem>,
+    /// The errors of the current document that a stored resource may keep.
+    pub(super) if_new: Vec<Problem>,
     /// The file of the current document.
     file: String,
     in_document: usize,
@@ -49,6 +53,7 @@ impl ValidationErrors {
         file.clone_into(&mut self.file);
         self.in_document = 0;
         self.readings.clear();
+        self.if_new.clear();
         self.owned_slo = None;
         self.owned_slo_policy = None;
     }
@@ -119,6 +124,14 @@ impl ValidationErrors {
             problem.hint.extend([separator, hint]);
         }
         value
+    }
+
+    /// Adds an error that counts only in a new or changed resource, because earlier releases have
+    /// stored such documents.
+    pub(super) fn add_if_new(&mut self, path: &str, place: Place, message: &str, hint: &str) {
+        if self.if_new.len() < IF_NEW_MAX {
+            self.if_new.push(self.problem(path, place, message.to_owned(), hint.to_owned()));
+        }
     }
 
     /// Adds a warning. Only the first warnings are kept.

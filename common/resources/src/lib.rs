@@ -102,6 +102,7 @@ pub struct ParsedResource {
     pub file: String,
     tree: Node,
     strict_default: Option<StrictDefault>,
+    if_new: Vec<Problem>,
 }
 
 impl ParsedResource {
@@ -140,6 +141,12 @@ impl ParsedResource {
             message: message.into(),
             hint: hint.into(),
         }
+    }
+
+    /// Returns the problems for which a new or changed resource is rejected. A stored resource can
+    /// have them and be applied again.
+    pub fn problems_if_new(&self) -> Vec<Problem> {
+        [self.unusable_targets(), self.if_new.clone()].concat()
     }
 
     /// Returns the first targets of a probe that can never work. They are not among the problems
@@ -337,7 +344,9 @@ impl<'f> Reader<'f> {
         }
         if errors.is_empty() {
             let strict_default = StrictDefault::add_to(&mut resource, &tree);
-            let parsed = ParsedResource { resource, file: file.name.clone(), tree, strict_default };
+            let if_new = std::mem::take(&mut errors.if_new);
+            let parsed =
+                ParsedResource { resource, file: file.name.clone(), tree, strict_default, if_new };
             if let Some(percent) = errors.owned_slo.take() {
                 self.read_owned_slo(&parsed, &percent);
             }
@@ -362,6 +371,7 @@ impl<'f> Reader<'f> {
                 file: probe.file.clone(),
                 tree,
                 strict_default: None,
+                if_new: Vec::new(),
             });
         }
     }

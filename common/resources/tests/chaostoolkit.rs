@@ -36,7 +36,9 @@ fn tolerances_keep_their_meaning() {
         ("{type: regex, target: body, pattern: ok$}", body(json!([{"matches": "ok$"}]))),
         (
             "{type: jsonpath, target: body, path: $.a, expect: [false]}",
-            body(json!([{"jsonPath": "$.a", "count": 1}, {"jsonPath": "$.a", "equals": false}])),
+            body(
+                json!([{"jsonPath": "$.a", "exists": true}, {"jsonPath": "$.a", "equals": false}]),
+            ),
         ),
     ] {
         let documents = convert("[200, 204]", tolerance, &Options::default()).expect(tolerance);

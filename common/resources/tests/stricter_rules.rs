@@ -28,3 +28,19 @@ fn dns_probe_without_its_default_is_recognised() {
 
     assert_eq!(StrictDefault::lacked_by(&stored.resource), Some(StrictDefault::DnsRecord));
 }
+
+#[test]
+fn assertion_that_cannot_fail_is_rejected_in_a_new_probe() {
+    for (assertion, expected) in [
+        ("jsonPath: $.items, count: 1", 1),
+        ("notContains: $(captures.typo)", 1),
+        ("jsonPath: '$.items[*]', count: 1", 0),
+        ("jsonPath: $.items, count: 0", 0),
+    ] {
+        let request = format!("{{url: 'http://a.test/', expect: {{body: [{{{assertion}}}]}}}}");
+
+        let problems = probe(&format!("http: {{requests: [{request}]}}")).problems_if_new();
+
+        assert_eq!(problems.len(), expected, "{assertion}: {problems:?}");
+    }
+}

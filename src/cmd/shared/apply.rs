@@ -88,7 +88,7 @@ struct Shape {
     count: usize,
     /// The problems within single resources. References between resources are not checked.
     problems: Vec<probity_resources::Problem>,
-    /// Targets that can never work. A cluster refuses them only in a new or changed probe.
+    /// The problems that a cluster rejects only in a new or changed resource.
     unusable: Vec<probity_resources::Problem>,
     /// One line of text per maintenance in the files. Each line describes the current or next
     /// maintenance window, or says that the window has ended. Warnings follow.
@@ -123,7 +123,7 @@ fn check_parsed(mut parsed: probity_resources::Parsed) -> Shape {
             );
         }
     }
-    let unusable = parsed.resources.iter().flat_map(|r| r.unusable_targets()).collect();
+    let unusable = parsed.resources.iter().flat_map(|r| r.problems_if_new()).collect();
     let count = parsed.resources.len() + parsed.experiments.unwrap_or(0);
     Shape { count, problems, unusable, notes }
 }

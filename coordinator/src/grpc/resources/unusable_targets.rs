@@ -1,6 +1,7 @@
-//! Decides about probes with a target that can never work, and about scenarios with an alert that
-//! does not exist. A new or changed one is refused. One that is stored already only gets a warning,
-//! so that files of earlier releases still apply.
+//! Decides about resources that earlier releases accepted, but that cannot work: for example a
+//! target that can never work, an assertion that cannot fail, or a scenario with an unknown alert.
+//! A new or changed one is rejected. One that is stored already only gets a warning, so that files
+//! of earlier releases still apply.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +16,7 @@ use super::change_report::key_of;
 /// Limit for the problems in a reply, and for its warnings.
 const REPORTED_MAX: usize = 100;
 
-/// The unusable targets of a change.
+/// The problems of a change that count only in new or changed resources.
 #[derive(Default)]
 pub(crate) struct UnusableTargets {
     /// The key is the index of the resource in the change.
@@ -27,7 +28,7 @@ pub(crate) struct UnusableTargets {
 
 impl UnusableTargets {
     pub(crate) fn of(resources: &[ParsedResource]) -> UnusableTargets {
-        let found = resources.iter().map(ParsedResource::unusable_targets).enumerate();
+        let found = resources.iter().map(ParsedResource::problems_if_new).enumerate();
         let by_resource = found.filter(|(_, problems)| !problems.is_empty()).collect();
         UnusableTargets { by_resource, ..UnusableTargets::default() }
     }
@@ -44,7 +45,7 @@ impl UnusableTargets {
         if let (Some(Spec::Scenario(_)), Some(source)) = (&new.spec, sources.get(index)) {
             let unknown = gameday::unknown_alerts(state, change, new).into_iter();
             let problems = unknown.map(|p| source.problem(&p.path, p.message, p.hint));
-            self.by_resource.insert(index, problems.collect());
+            self.by_resource.insert(index, problems.chain(source.problems_if_new()).collect());
         }
         let Some(problems) = self.by_resource.get(&index) else { return Vec::new() };
         // Releases differ in how they store a document, and in the defaults that they fill in.
@@ -74,7 +75,7 @@ impl UnusableTargets {
         self.refused = 0;
     }
 
-    /// The unusable targets of the unchanged probes.
+    /// The problems of the unchanged resources.
     pub(crate) fn warnings(&self) -> impl Iterator<Item = &Problem> {
         self.unchanged.iter().filter_map(|i| self.by_resource.get(i)).flatten().take(REPORTED_MAX)
     }

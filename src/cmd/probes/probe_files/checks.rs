@@ -40,7 +40,11 @@ pub(super) fn read_probes(args: &ProbeFilesArgs, global: &Global) -> Result<Vec<
     let namespace = Settings::resolve(global)?.namespace;
     let mut parsed = probity_resources::parse_with(&files, &namespace, &values);
     parsed.warnings.iter().for_each(|warning| print_err!("warning: {warning}"));
-    parsed.problems.extend(parsed.resources.iter().flat_map(ParsedResource::unusable_targets));
+    let probes = parsed
+        .resources
+        .iter()
+        .filter(|one| one.resource.kind == probity_proto::ResourceKind::Probe);
+    parsed.problems.extend(probes.flat_map(ParsedResource::problems_if_new));
     if !parsed.problems.is_empty() {
         let lines: Vec<String> = parsed.problems.iter().map(ToString::to_string).collect();
         let lines = lines.join("\n");

@@ -7,6 +7,7 @@ use probity_proto::units::format_duration;
 use serde_json::{Value, json};
 
 use super::reader::{Reader, Refusal, check_document, given, provider, required, text};
+use crate::kinds::probe::selects_one_value;
 
 /// A fault lasts for at least this many intervals, so that a failing probe has time to go down.
 pub(super) const RUNS_MIN: u64 = 4;
@@ -166,7 +167,7 @@ fn json_path(node: &Node, reader: &mut Reader<'_>) -> Result<Vec<Value>, Refusal
     let path = reader.filled(required(node, "path")?)?;
     let Some(expect) = node.get("expect") else {
         return Ok(vec![match given(node, "count") {
-            Some(count) => json!({"jsonPath": path, "count": whole_number(count, reader)?}),
+            Some(count) => count_values(&path, json!(whole_number(count, reader)?)),
             None => json!({"jsonPath": path, "exists": true}),
         }]);
     };
@@ -177,5 +178,13 @@ fn json_path(node: &Node, reader: &mut Reader<'_>) -> Result<Vec<Value>, Refusal
     if one.text().is_none() || reader.filled(one)? != text(one)? {
         return Err(Refusal::at(expect, "cannot keep expect: only one fixed value works here"));
     }
-    Ok(vec![json!({"jsonPath": path, "count": 1}), json!({"jsonPath": path, "equals": one.json()})])
+    Ok(vec![count_values(&path, json!(1)), json!({"jsonPath": path, "equals": one.json()})])
+}
+
+/// The assertion that a path selects `count` values.
+fn count_values(path: &str, count: Value) -> Value {
+    if count == 1 && selects_one_value(path) {
+        return json!({"jsonPath": path, "exists": true});
+    }
+    json!({"jsonPath": path, "count": count})
 }

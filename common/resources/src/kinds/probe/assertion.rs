@@ -170,12 +170,18 @@ pub(super) fn body_assertion(f: BodyFields, errors: &mut ValidationErrors) -> Bo
     BodyAssertion { assertion: all.into_iter().flatten().next() }
 }
 
+/// Whether a JSONPath selects at most one value.
+pub(crate) fn selects_one_value(path: &str) -> bool {
+    !path.contains(['*', '?', ':', ',']) && !path.contains("..")
+}
+
 fn json_assertion(f: BodyFields, errors: &mut ValidationErrors) -> Option<JsonPathAssertion> {
-    let is_single = |path: &String| !path.contains(['*', '?', ':', ',']) && !path.contains("..");
-    if f.count.as_ref().is_some_and(|count| *count != 0) && f.json_path.iter().any(is_single) {
+    let is_single = f.json_path.as_deref().is_some_and(selects_one_value);
+    if is_single && f.count.as_ref().is_some_and(|count| *count != 0) {
         let (path, place) = f.here.at().locate("count");
         let message = "this path selects at most one value, even if that is an empty array";
-        errors.warn(&path, place, message, "to count items, add [*] to it, or use minItems");
+        let hint = "to count items, add [*] to it, or use minItems; otherwise write exists: true";
+        errors.add_if_new(&path, place, message, hint);
     }
     // A key with null counts as absent, so `equals: null` compares only if no other key does.
     let is_open = !COMPARISONS.iter().any(|key| f.here.has(key));

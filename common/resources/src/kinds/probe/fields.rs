@@ -43,7 +43,7 @@ pub(super) fn undefined_captures(
     }
 }
 
-/// Warns of a `$(captures.NAME)` in the `expect` of a step that no earlier step has captured.
+/// Rejects a `$(captures.NAME)` in the `expect` of a step that no earlier step has captured.
 pub(super) fn uncaptured_expectations(
     step: &At<'_>,
     captured: &[String],
@@ -54,8 +54,8 @@ pub(super) fn uncaptured_expectations(
         let Some(name) = reference.strip_prefix("captures.") else { continue };
         if !captured.iter().any(|known| known == name) {
             let (path, place) = step.locate("expect");
-            let message = format!("$({reference}) refers to nothing, and is compared as written");
-            return errors.warn(&path, place, &message, "capture it in an earlier step");
+            let message = format!("$({reference}) refers to nothing");
+            return errors.add_if_new(&path, place, &message, "capture it in an earlier step");
         }
     }
 }

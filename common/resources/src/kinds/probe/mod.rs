@@ -45,6 +45,7 @@ use crate::oddity::fail_on_item;
 use crate::read::At;
 
 use alerts::AlertFields;
+pub(crate) use assertion::selects_one_value;
 pub use assertion::{json_path, regex};
 pub(crate) use dns::expect_record;
 pub use dns_types::{rcode_name, record_type_name, record_type_number};
