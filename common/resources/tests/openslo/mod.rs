@@ -36,11 +36,12 @@ fn assert_messages(found: &[Problem], expected: &[&str], input: &str) {
     assert!(is_same, "{input}\nfound {found:#?}\nexpected {expected:#?}");
 }
 
-/// Converts a valid `spec` that gets exactly these warnings.
+/// Converts a `spec` that gets exactly these warnings if it is stored already.
 #[track_caller]
 fn lowered(kind: &str, spec: &str, warnings: &[&str]) -> Spec {
     let mut parsed = parsed(kind, spec);
     assert_messages(&parsed.problems, &[], spec);
+    parsed.warnings.extend(parsed.resources[0].problems_if_new());
     assert_messages(&parsed.warnings, warnings, spec);
     parsed.resources.remove(0).resource.spec.expect("a spec")
 }

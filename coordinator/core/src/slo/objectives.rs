@@ -173,6 +173,22 @@ pub(crate) fn alert_policies<'a: 'b, 'b>(
     used.map(|used| (&*used.name, used.inline.as_ref().or_else(|| stored(&used.name)))).collect()
 }
 
+/// The names of an SLO's alert policies that ask for alerts, but can never fire.
+pub fn ineffective_policies<'a>(spec: &SloSpec, get: &impl Lookup<'a>) -> Vec<String> {
+    let mut names = Vec::new();
+    for (name, policy) in alert_policies(spec, get) {
+        let Some(policy) = policy.filter(|policy| policy.when_breaching) else { continue };
+        let never_fires = match condition(policy, get) {
+            Some(condition) => condition.burn_rate_milli == 0,
+            None => policy.condition_ref.is_empty() && !policy.when_no_data,
+        };
+        if never_fires {
+            names.push(name.to_owned());
+        }
+    }
+    names
+}
+
 /// Turns OpenSLO's alert policies into rules. Such a policy has one window, which is then the long
 /// and the short window of its rule.
 fn set_rules<'a>(spec: &mut SloSpec, get: &impl Lookup<'a>) {

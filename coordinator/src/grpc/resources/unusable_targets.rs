@@ -6,7 +6,9 @@
 use std::collections::BTreeMap;
 
 use probity_core::admission::{AdmissionProblem, Change};
-use probity_core::{Record, State, gameday};
+use probity_core::slo::objectives;
+use probity_core::{Record, State, gameday, resource_key};
+use probity_proto::ResourceKind;
 use probity_proto::v1::Resource;
 use probity_proto::v1::resource::Spec;
 use probity_resources::{ParsedResource, Problem};
@@ -47,6 +49,9 @@ impl UnusableTargets {
             let problems = unknown.map(|p| source.problem(&p.path, p.message, p.hint));
             self.by_resource.insert(index, problems.chain(source.problems_if_new()).collect());
         }
+        if let (Some(Spec::Slo(_)), Some(source)) = (&new.spec, sources.get(index)) {
+            self.by_resource.insert(index, problems_of_slo(state, change, new, source));
+        }
         let Some(problems) = self.by_resource.get(&index) else { return Vec::new() };
         // Releases differ in how they store a document, and in the defaults that they fill in.
         let is_same = |old: &Resource| {
@@ -79,4 +84,27 @@ impl UnusableTargets {
     pub(crate) fn warnings(&self) -> impl Iterator<Item = &Problem> {
         self.unchanged.iter().filter_map(|i| self.by_resource.get(i)).flatten().take(REPORTED_MAX)
     }
+}
+
+/// The problems in the document of an SLO, or else in the alert policies that it refers to.
+fn problems_of_slo(
+    state: &State,
+    change: &Change<'_>,
+    slo: &Resource,
+    source: &ParsedResource,
+) -> Vec<Problem> {
+    let own = source.problems_if_new();
+    let Some(Spec::Slo(spec)) = &slo.spec else { return own };
+    if !own.is_empty() {
+        return own;
+    }
+    let get = |kind: ResourceKind, name: &str| {
+        let stored = || state.resources.get(&resource_key(kind.name(), &slo.namespace, name));
+        change.put(kind.name(), &slo.namespace, name).or_else(stored)
+    };
+    let problem = |name: String| {
+        let message = format!("AlertPolicy {name:?} never alerts");
+        source.problem("spec.alertPolicies", message, "give it a burnrate condition with op: gte")
+    };
+    objectives::ineffective_policies(spec, &get).into_iter().map(problem).collect()
 }

@@ -124,10 +124,10 @@ fn policy(mut f: PolicyFields, errors: &mut ValidationErrors) -> AlertPolicySpec
     }
     let written = f.here.written("conditions").filter(|node| !node.is_null());
     let is_empty = written.is_none_or(|node| node.items().is_ok_and(<[Node]>::is_empty));
-    if is_empty && !f.alert_when_no_data {
+    if is_empty && f.alert_when_breaching && !f.alert_when_no_data {
         let (path, place) = f.here.at().locate("");
         let hint = "add a condition, or alertWhenNoData: true";
-        errors.warn(&path, place, "has no condition, so it never alerts", hint);
+        errors.add_if_new(&path, place, "has no condition, so it never alerts", hint);
     }
     let mut spec = AlertPolicySpec {
         description: f.description,
@@ -193,7 +193,7 @@ pub(crate) fn condition_spec() -> Type<AlertConditionSpec> {
     })
 }
 
-/// Warns of a condition of another kind. Its other keys are skipped, because their meaning is
+/// Rejects a condition of another kind. Its other keys are skipped, because their meaning is
 /// unknown.
 fn is_burn_rate(at: &At<'_>, errors: &mut ValidationErrors) -> bool {
     let kind = at.node.get("kind").filter(|node| !node.is_null()).and_then(Node::text);
@@ -202,15 +202,15 @@ fn is_burn_rate(at: &At<'_>, errors: &mut ValidationErrors) -> bool {
     };
     let (path, place) = at.locate("kind");
     let message = format!("a condition of the kind {kind:?} never alerts");
-    errors.warn(&path, place, &message, "expected burnrate");
+    errors.add_if_new(&path, place, &message, "expected burnrate");
     false
 }
 
 fields! {
     struct BurnRateFields {
-        /// Only burnrate makes a rule. Another kind gets a warning.
+        /// The only kind is burnrate.
         _kind: String = text_like("burnrate").or("burnrate"),
-        /// How the burn rate compares with threshold. lt and lte make no rule, and get a warning.
+        /// How the burn rate compares with threshold. lt and lte are rejected.
         op: Option<Comparison> = comparison().by_default("gte"),
         /// How many times faster than allowed the budget is spent, such as 14.4.
         threshold: Option<u64> =
@@ -235,7 +235,7 @@ fn burn_rate(f: BurnRateFields, errors: &mut ValidationErrors) -> Option<AlertCo
         (Comparison::Lt | Comparison::Lte, _) => {
             let (path, place) = f.here.at().locate("op");
             let message = "the condition never alerts, because a low burn rate is not a failure";
-            errors.warn(&path, place, message, "write gte to alert on a high burn rate");
+            errors.add_if_new(&path, place, message, "write gte to alert on a high burn rate");
             0
         }
     };

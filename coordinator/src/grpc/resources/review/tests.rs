@@ -236,3 +236,22 @@ fn deleted_route_causes_a_warning_only_about_probes_that_stay() {
         assert_eq!(notes.concat().contains("cannot notify anybody"), warns, "{notes:?}");
     }
 }
+
+#[test]
+fn policy_that_never_alerts_applies_only_if_it_is_stored() {
+    let policy = "apiVersion: openslo/v1\nkind: AlertPolicy\nmetadata: {name: idle}\n\
+                  spec: {conditions: []}\n";
+    let slo = "apiVersion: openslo/v1\nkind: SLO\nmetadata: {name: web}\n\
+               spec: {service: shop, indicatorRef: web, objectives: [{target: 0.99}], \
+               alertPolicies: [{alertPolicyRef: idle}]}\n";
+    let problems = |state: &State, text: &str| {
+        let begun = Review::of_apply(parsed(text), ApplyRequest::default(), &Admitted::local());
+        format!("{:?}", review(state, begun.expect("it has its bounds")).2.problems)
+    };
+    let mut stored = State::new();
+    stored.resources.put(parsed(policy).resources.remove(0).resource);
+
+    assert!(problems(&State::new(), policy).contains("never alerts"));
+    assert_eq!(problems(&stored, policy), "[]");
+    assert!(problems(&stored, slo).contains("never alerts"));
+}
