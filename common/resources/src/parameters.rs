@@ -1,5 +1,5 @@
 //! Replaces `$(params.NAME)` in all resources, so that one file serves several environments. A
-//! reference that stays is reported.
+//! new or changed resource in which a reference stays is rejected.
 //!
 //! The replacement works on the parsed YAML, before the fields are read. So a reference can stand
 //! in any value, and what replaces it stays one text, whatever characters it has.
@@ -63,7 +63,7 @@ fn with_default(document: Node, name: &str, value: &str) -> Node {
 pub struct ParameterUse {
     /// The names that were replaced.
     pub names: BTreeSet<String>,
-    /// The warning about the first reference that stays as text.
+    /// The problem with the first reference that stays as text.
     pub first_unfilled: Option<Problem>,
 }
 
@@ -92,8 +92,8 @@ impl<'v> Given<'v> {
 struct Scope<'n> {
     kind: Option<ResourceKind>,
     declared: Option<&'n Node>,
-    /// Whether a reference without a value is an error. Otherwise it is a warning, because earlier
-    /// releases have stored such references as text.
+    /// Whether a reference without a value is an error even in a stored resource. Earlier releases
+    /// have stored the other references as text.
     needs_values: bool,
 }
 
@@ -168,7 +168,7 @@ impl<'v> Parameters<'v> {
         if let Value::Mapping(entries) = &*at.node.value {
             for (key, ..) in entries.iter().filter(|(key, ..)| key.contains(REFERENCE_START)) {
                 let message = format!("the key {key:?} stays as text");
-                self.warn(at, &message, "only a value can refer to a parameter", errors);
+                self.note_unfilled(at, &message, "only a value can refer to a parameter", errors);
             }
         }
         let mut is_complete = true;
@@ -228,7 +228,7 @@ impl<'v> Parameters<'v> {
                     return None;
                 }
                 Err((message, hint)) => {
-                    self.warn(at, &format!("{message}, and stays as text"), &hint, errors);
+                    self.note_unfilled(at, &message, &hint, errors);
                 }
             }
             filled.extend([REFERENCE_START, part]);
@@ -259,8 +259,14 @@ impl<'v> Parameters<'v> {
         Some(())
     }
 
-    fn warn(&mut self, at: &At<'_>, message: &str, hint: &str, errors: &mut ValidationErrors) {
-        errors.warn(&at.path, at.place(), message, hint);
+    fn note_unfilled(
+        &mut self,
+        at: &At<'_>,
+        message: &str,
+        hint: &str,
+        errors: &mut ValidationErrors,
+    ) {
+        errors.add_if_new(&at.path, at.place(), message, hint);
         self.used.first_unfilled.get_or_insert_with(|| {
             errors.problem(&at.path, at.place(), message.to_owned(), hint.to_owned())
         });

@@ -49,8 +49,8 @@ fn reference_that_stays_is_reported() {
     for place in others.into_iter().chain(PLACES) {
         let parsed = parse(place, "other");
 
-        let warning = parsed.parameters.first_unfilled.expect("a warning");
-        assert!(parsed.warnings.contains(&warning), "{place:?}");
+        let problem = parsed.parameters.first_unfilled.expect("a problem");
+        assert!(parsed.resources[0].problems_if_new().contains(&problem), "{place:?}");
     }
 }
 

@@ -121,7 +121,8 @@ fn parameter_in_a_label_needs_a_value() {
 
     for (command, code, words) in [
         ("validate --set team=web", 0, "3 resources are valid"),
-        ("validate", 0, "$(params.team) has no value"),
+        ("validate", 1, "$(params.team) has no value"),
+        ("apply", 1, "$(params.team) has no value"),
         ("validate --set taem=web", 2, "no resource refers to $(params.taem)"),
         ("apply --strict", 1, "or pass --set team=VALUE"),
         ("apply --strict --set team=web", 0, "PASSED"),
