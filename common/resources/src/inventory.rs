@@ -28,6 +28,8 @@ pub type Found = BTreeMap<String, String>;
 pub struct Inventory {
     targets: Vec<Found>,
     bytes: usize,
+    /// Why the source could not return some targets. Each cause has one entry.
+    pub gaps: Vec<String>,
 }
 
 impl Inventory {

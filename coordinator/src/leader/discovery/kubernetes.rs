@@ -66,9 +66,14 @@ pub(super) async fn query(
             Ok(list(SERVICES, ports).await?.found)
         }
         // Earlier releases did not need this permission.
-        Err(ListError { is_forbidden: true, error }) => {
-            tracing::warn!(error = error.to_string(), "using port instead of a named targetPort");
-            Ok(first.found)
+        Err(ListError { is_forbidden: true, .. }) => {
+            let mut found = first.found;
+            found.gaps.push(
+                "the named targetPort of a headless Service is skipped, and its port is probed \
+                 instead (allow list on endpointslices)"
+                    .to_owned(),
+            );
+            Ok(found)
         }
         Err(error) => Err(error.into()),
     }
@@ -96,7 +101,9 @@ async fn query_routes(
             && let Err(error) = server.list(*collection, "", (), |(), _| Ok(())).await
             && error.is_forbidden
         {
-            tracing::warn!(error = error.error.to_string(), "skipping the routes of ListenerSets");
+            let (_, plural) = collection;
+            let gap = format!("the routes of ListenerSets are skipped (allow list on {plural})");
+            routes.found.gaps.push(gap);
             continue;
         }
         let add = |(kind, routes): &mut (ParentKind, Routes), item: &Value| {

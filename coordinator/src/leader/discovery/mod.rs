@@ -258,11 +258,15 @@ async fn find_targets(
     let spec = probe.clone();
     let targets = async {
         let query = info_span!(target: WORK, "query the source", otel.kind = "client");
-        let found = query_source(sources, source, &spec, refresh).instrument(query).await?;
+        let mut found = query_source(sources, source, &spec, refresh).instrument(query).await?;
         let hidden = sources.hidden.clone();
         let targets = move || {
+            let mut notes = std::mem::take(&mut found.gaps);
             let (targets, note) = targets_of(&spec, found.into_targets())?;
-            Ok(without_secrets(&hidden, targets, note)?)
+            if !note.is_empty() {
+                notes.push(note);
+            }
+            Ok(without_secrets(&hidden, targets, notes.join("; "))?)
         };
         sources.parse(targets).instrument(info_span!(target: WORK, "read the targets")).await
     };

@@ -57,6 +57,9 @@ async fn api(
             "rules": [
                 {"host": "www.shop.test", "http": {"paths": [{"path": "/"}, {"path": "/api"}]}},
                 {"host": "plain.test"}, {"host": "*.any.test"}, {"http": {}}]}}]}),
+        ("/apis/gateway.networking.k8s.io/v1/httproutes", None) => json!({"items": [{
+            "metadata": {"name": "web", "namespace": "shop"},
+            "spec": {"parentRefs": [{"kind": "ListenerSet", "name": "web"}]}}]}),
         _ => return (StatusCode::FORBIDDEN, Json(json!({"kind": "Status", "code": 403}))),
     };
     (StatusCode::OK, Json(list))
@@ -76,6 +79,15 @@ async fn ask_for(
     namespaces: &[&str],
     token: &str,
 ) -> (Result<Vec<Found>, String>, Vec<String>) {
+    let (found, asked) = ask_for_inventory(role, namespaces, token).await;
+    (found.map(Inventory::into_targets), asked)
+}
+
+async fn ask_for_inventory(
+    role: &str,
+    namespaces: &[&str],
+    token: &str,
+) -> (Result<Inventory, String>, Vec<String>) {
     probity_rpc::crypto::install();
     let (address, asked) = server().await;
     let dir = tempfile::tempdir().expect("a directory");
@@ -88,14 +100,14 @@ async fn ask_for(
     );
     let kubernetes = KubernetesDiscovery {
         role: role.to_owned(),
+        http_routes: role == "httproute",
         namespaces: namespaces.iter().map(|n| (*n).to_owned()).collect(),
         selector: "tier!=test".to_owned(),
         api_server: format!("http://{address}"),
         token_secret_ref: "k8s".to_owned(),
         ..KubernetesDiscovery::default()
     };
-    let found =
-        query(&sources, &kubernetes, &ProbeSpec::default()).await.map(Inventory::into_targets);
+    let found = query(&sources, &kubernetes, &ProbeSpec::default()).await;
     (found.map_err(|error| error.to_string()), asked.lock().expect("not poisoned").clone())
 }
 
@@ -178,4 +190,12 @@ fn headless_service_without_pods_keeps_its_targets() {
 
     let found = found.into_targets();
     assert_eq!(found.iter().map(|f| f[ADDRESS].as_str()).collect::<Vec<_>>(), addresses);
+}
+
+#[tokio::test]
+async fn routes_of_forbidden_listener_sets_are_reported() {
+    let (found, _) = ask_for_inventory("httproute", &[], "t0ken").await;
+
+    let gaps = found.expect("an inventory").gaps;
+    assert_eq!(gaps, ["the routes of ListenerSets are skipped (allow list on listenersets)"]);
 }
