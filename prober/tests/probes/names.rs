@@ -28,7 +28,7 @@ fn link_local_address_is_reached_through_its_zone() {
         for (target, kind) in [
             (with_port.as_str(), "tcp: {}"),
             (&with_port, "udp: {send: abcd}"),
-            (&with_port, "dns: {name: shop_web_1.test}"),
+            (&with_port, "dns: {name: shop_web_1.test, expect: {answer: {minCount: 0}}}"),
             ("fe80::5%lo", "icmp: {}"),
         ] {
             let result = probe(&format!("target: '{target}'\n{kind}")).await;
