@@ -135,8 +135,8 @@ fn outage(pagerduty: SocketAddr, tickets: SocketAddr, door: u16) -> String {
          timeout: 400ms, target: \"127.0.0.1:{door}\", tcp: {{}}}}\n---\n"
     );
     let page = "{name: page, severity: page, burnRate: 14.4, long: 1m, short: 5s}";
-    // With a higher rate, the ticket would end before the page if the outage is short.
-    let ticket = "{name: ticket, severity: ticket, burnRate: 15, long: 1m, short: 30s}";
+    // The ticket fires 3 s after the page, and outlasts it by minutes.
+    let ticket = "{name: ticket, severity: ticket, burnRate: 2, long: 10m, short: 5m}";
     let slo = quick_slo("default", "door", "door").replace(page, &format!("{page}, {ticket}"));
     let receivers = format!(
         "---\napiVersion: probity/v1\nkind: Receiver\nmetadata: {{name: oncall}}\nspec: \
