@@ -38,6 +38,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .boxed(".probity.v1.ProbeSpec.discovery")
         .boxed(".probity.v1.ProbeSpec.net")
         .boxed(".probity.v1.CheckSpec.net")
+        .boxed(".probity.v1.CheckSpec.secret_rights")
         .boxed(".probity.v1.HttpCheck.tls")
         .boxed(".probity.v1.TcpCheck.tls")
         .boxed(".probity.v1.DnsCheck.tls")

@@ -1,41 +1,89 @@
 //! Reads the secrets of this host from the files in `secretsDir`, at the moment of use (rule R11).
 //! Messages never contain the value of a secret.
 //!
-//! The file `NAME.allow` next to a secret says which resources may use the secret (see
-//! [`probity_rpc::secrets`]). If the coordinator's own configuration names a secret, resources
+//! The file `NAME.allow` and the cluster's grants say which resources may use a secret (see
+//! [`probity_rpc::secret_gate`]). If the coordinator's own configuration names a secret, resources
 //! never get that secret.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::sync::{Arc, OnceLock};
 
+use probity_core::GrantsCopy;
 use probity_error::{Context, Error};
-use probity_proto::secret_uses::Destinations;
+use probity_proto::secret_uses::{Destinations, Origin, Standing};
 use probity_resources::{kubernetes_secret, secret_name};
-use probity_rpc::allow_file::AllowFile;
+use probity_rpc::allow_file::SecretUse;
 use probity_rpc::kept_secrets::{KeptSecrets, NoValue, Reading};
 use probity_rpc::redact::note_for_log;
-use probity_rpc::secrets::{self, allowed};
+use probity_rpc::secret_gate::SecretGate;
+use probity_rpc::secrets;
+use tokio::sync::watch;
 
 use crate::limited_reads::LimitedReads;
 use crate::pods::team_secrets::TeamSecrets;
+
+/// Where a host learns whether a use has a grant.
+#[derive(Debug, Clone, Default)]
+enum GrantSource {
+    /// A command reads the files of its own user, who needs no grant.
+    #[default]
+    Owner,
+    /// The grants of this member, from its start on.
+    Member(Arc<OnceLock<watch::Receiver<Arc<GrantsCopy>>>>),
+    /// The grants after a change. Only for predictions, which send nothing.
+    Assumed(Arc<GrantsCopy>),
+}
 
 /// The secrets of a host.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Secrets {
     reads: LimitedReads,
-    dir: Option<PathBuf>,
+    gate: Option<SecretGate>,
+    grants: GrantSource,
     /// The names of the secrets that are reserved for the coordinator, because its configuration
     /// names them. Resources may never use these secrets.
     own: BTreeSet<String>,
-    /// Whether a secret needs a file `NAME.allow` before any resource may use it. That file lies
-    /// next to the secret, and says which resources have access.
-    need_allow: bool,
     of_kubernetes: Option<KeptSecrets<TeamSecrets>>,
 }
 
 impl Secrets {
     pub(crate) fn new(dir: Option<PathBuf>, own: BTreeSet<String>, need_allow: bool) -> Secrets {
-        Secrets { dir, own, need_allow, of_kubernetes: None, reads: LimitedReads::default() }
+        let gate = dir.map(|dir| SecretGate::new(dir, need_allow));
+        Secrets { gate, own, ..Secrets::default() }
+    }
+
+    /// Demands grants. No use has one until [`Secrets::follow_grants`] is called.
+    pub(crate) fn of_member(self) -> Secrets {
+        Secrets { grants: GrantSource::Member(Arc::default()), ..self }
+    }
+
+    /// Gives the member's grants to this value and to its clones.
+    pub(crate) fn follow_grants(&self, grants: watch::Receiver<Arc<GrantsCopy>>) {
+        if let GrantSource::Member(known) = &self.grants {
+            known.get_or_init(|| grants);
+        }
+    }
+
+    /// The same secrets with other grants, for predictions.
+    pub(crate) fn assuming(&self, grants: Arc<GrantsCopy>) -> Secrets {
+        Secrets { grants: GrantSource::Assumed(grants), ..self.clone() }
+    }
+
+    /// What the grants say about a use.
+    pub(crate) fn standing(
+        &self,
+        name: &str,
+        namespace: &str,
+        to: &Destinations,
+        origin: Origin<'_>,
+    ) -> Standing {
+        let grants = match &self.grants {
+            GrantSource::Owner => return Standing::Given,
+            GrantSource::Member(known) => known.get().map(|grants| grants.borrow().clone()),
+            GrantSource::Assumed(grants) => Some(grants.clone()),
+        };
+        grants.map_or(Standing::NotGiven, |all| all.view().standing(namespace, name, to, origin))
     }
 
     /// Also reads the Secrets of Kubernetes.
@@ -81,46 +129,47 @@ impl Secrets {
             };
         }
         secret_name(name)?;
-        if let Some(denial) = self.check_use(name, namespace, to).await {
-            return Err(denial.into());
+        let standing = self.standing(name, namespace, to, Origin::default());
+        if let Some(rejection) = self.check_use(&SecretUse { name, namespace, to, standing }).await
+        {
+            return Err(rejection.into());
         }
         self.read(name).await
     }
 
-    /// Returns why the file `NAME.allow` does not permit a use.
-    async fn check_use(&self, name: &str, namespace: &str, to: &Destinations) -> Option<String> {
-        let (dir, need_allow) = (self.dir.clone()?, self.need_allow);
-        let (file, namespace, to) = (name.to_owned(), namespace.to_owned(), to.clone());
-        let check = async move { allowed(&dir, need_allow, &file, &namespace, &to).await.err() };
-        self.reads.run(name, check).await.unwrap_or_else(|hung| Some(hung.to_string()))
+    /// Returns why this host does not permit a use, even if it lacks the secret.
+    pub(crate) async fn check_use(&self, asked: &SecretUse<'_>) -> Option<String> {
+        let gate = self.gate.clone()?;
+        let is_prediction = matches!(self.grants, GrantSource::Assumed(_));
+        let (name, namespace) = (asked.name.to_owned(), asked.namespace.to_owned());
+        let (to, standing) = (asked.to.clone(), asked.standing);
+        let check = async move {
+            let asked = SecretUse { name: &name, namespace: &namespace, to: &to, standing };
+            let decision =
+                if is_prediction { gate.predict(&asked).await } else { gate.admit(&asked).await };
+            decision.err().map(|rejection| rejection.to_string())
+        };
+        self.reads.run(asked.name, check).await.unwrap_or_else(|hung| Some(hung.to_string()))
     }
 
-    /// Returns why a use is not permitted, if this host has the secret's file.
-    pub(crate) async fn find_denial(
-        &self,
-        name: &str,
-        namespace: &str,
-        to: &Destinations,
-    ) -> Option<String> {
-        secret_name(name).ok()?;
-        let denial = self.check_use(name, namespace, to).await?;
-        self.read(name).await.is_ok().then_some(denial)
+    /// Whether this host has the file of a secret.
+    pub(crate) async fn has(&self, name: &str) -> bool {
+        self.read(name).await.is_ok()
     }
 
-    /// Reads all valid allow files, by the names of their secrets.
-    pub(crate) async fn read_allow_files(&self) -> BTreeMap<String, AllowFile> {
-        let Some(dir) = self.dir.clone() else { return BTreeMap::new() };
-        let read = async move { secrets::read_allow_files(&dir).await };
-        self.reads.run("*.allow", read).await.unwrap_or_default()
+    /// Describes an `.allow` file that blocks new uses of its secret.
+    pub(crate) async fn find_broken_allow_file(&self) -> Option<String> {
+        let gate = self.gate.clone()?;
+        self.reads.run("*.allow", async move { gate.find_broken().await }).await.ok()?
     }
 
     /// Reads a secret for the coordinator itself.
     pub(crate) async fn read(&self, name: &str) -> Result<String, Error> {
         secret_name(name)?;
-        let dir = self.dir.as_ref().ok_or_else(|| {
+        let gate = self.gate.as_ref().ok_or_else(|| {
             format!("secret {name:?} cannot be read: secretsDir is not set on this host")
         })?;
-        let (dir, file) = (dir.clone(), name.to_owned());
+        let (dir, file) = (gate.dir().to_owned(), name.to_owned());
         let read = self.reads.run(name, async move { secrets::read(&dir, &file).await }).await;
         let read = read.map_err(Error::from_source)?;
         let text = read.context(format_args!("secret {name:?} cannot be read"))?;

@@ -141,6 +141,17 @@ fn shown(text: &str) -> String {
     }
 }
 
+/// The annotation with which the Kubernetes operator marks its resources.
+pub const OWNER: &str = "probity.dev/owner";
+
+/// Separates the secret from the server in the name of a grant.
+pub const GRANT_SEPARATOR: char = '@';
+
+/// The name of the grants of a secret for one server.
+pub fn of_grant(secret: &str, server: &str) -> String {
+    if server.is_empty() { secret.to_owned() } else { format!("{secret}{GRANT_SEPARATOR}{server}") }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -24,6 +24,7 @@ pub(crate) enum Kind {
     Annotation,
     Token,
     Revocation,
+    Grant,
 }
 
 impl Kind {
@@ -49,6 +50,7 @@ impl Kind {
             Kind::Annotation,
             Kind::Token,
             Kind::Revocation,
+            Kind::Grant,
         ])
     }
 
@@ -76,6 +78,7 @@ impl Kind {
             Kind::Annotation => "annotations",
             Kind::Token => "tokens",
             Kind::Revocation => "revocations",
+            Kind::Grant => "grants",
         }
     }
 
@@ -97,6 +100,7 @@ impl Kind {
                 | Kind::Audit
                 | Kind::Annotation
                 | Kind::Revocation
+                | Kind::Grant
         )
     }
 

@@ -141,7 +141,7 @@ fn read(kind: Kind, namespace: &str, text: &str) -> Option<Name> {
             is_number(&name.name)
         }
         Kind::Event | Kind::Audit | Kind::Annotation => text.parse::<u64>().is_ok(),
-        Kind::Fault | Kind::Undelivered | Kind::Revocation => !text.is_empty(),
+        Kind::Fault | Kind::Undelivered | Kind::Revocation | Kind::Grant => !text.is_empty(),
         Kind::Prober | Kind::Member => !text.is_empty() && !text.contains('/'),
         Kind::Resource(_) | Kind::Silence | Kind::Drill | Kind::GameDay | Kind::Token => {
             is_word(text)

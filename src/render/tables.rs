@@ -4,7 +4,8 @@
 
 use probity_api::{
     Alert, AlertState, Annotation, Audit, Episode, Event, Fault, GameDay, Incident, Maintenance,
-    Member, Object, Outcome, Probe, Prober, Revocation, Silence, Slo, Token, Undelivered,
+    Member, Object, Outcome, Probe, Prober, Revocation, SecretGrant, Silence, Slo, Token,
+    Undelivered,
 };
 use probity_proto::ResourceKind;
 use probity_proto::v1::Reason;
@@ -120,6 +121,7 @@ pub(crate) fn layout(kind: Kind) -> &'static dyn AnyLayout {
         Kind::Annotation => &ANNOTATIONS,
         Kind::Token => &TOKENS,
         Kind::Revocation => &REVOCATIONS,
+        Kind::Grant => &GRANTS,
     }
 }
 
@@ -351,6 +353,13 @@ const TOKENS: Layout<Token> = Layout::of(&[
     ("EXPIRES", |t| date_time(t.status.expires_at)),
     ("USED", |t| ago(t.status.used_at)),
     ("REVOKED", |t| ago(t.status.revoked_at)),
+]);
+
+const GRANTS: Layout<SecretGrant> = Layout::of(&[
+    ("GRANT", name),
+    ("SETTINGS", |g| optional(&Some(g.status.settings.join(" ")).filter(|all| !all.is_empty()))),
+    ("AT", |g| date_time(g.status.at)),
+    ("BY", |g| cell(g.status.actor.as_deref().unwrap_or("(upgrade)"))),
 ]);
 
 const REVOCATIONS: Layout<Revocation> = Layout::of(&[

@@ -39,7 +39,7 @@ pub use read::routes::{PREFIX, Route};
 pub use read::scope::{Rights, Scope};
 pub use resources::change_review;
 pub use resources::diff::diff;
-pub use serve::answer::{Answer, Host, HostWarnings, slot};
+pub use serve::answer::{Answer, slot};
 pub use serve::boxed::{
     Read, answer, compliance, histories, incident, latest_runs, newest_runs, objects, probe_list,
     status, survey, total, uptime, wall, zone_table,

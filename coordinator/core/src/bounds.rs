@@ -401,6 +401,9 @@ impl FieldChecks {
             Op::DiscoverTargets(op) => {
                 self.resource(&op.namespace, &op.probe).targets(&op.targets);
             }
+            Op::RevokeGrants(op) => {
+                self.name("the namespace", &op.namespace).name("the secret", &op.secret);
+            }
             Op::AcceptTargets(op) => _ = self.resource(&op.namespace, &op.probe),
             Op::TestReceiver(op) => _ = self.resource(&op.namespace, &op.name),
             Op::AdvanceSchedule(op) => self.advance_schedule(op),

@@ -47,7 +47,8 @@ pub use cluster::{
 pub use fleet::{blindness, placement, push, rows, runner_notes};
 pub use gameday::lanes;
 pub use resources::windows::{Unplanned, unplanned};
-pub use resources::{admission, capacity, discovery};
+pub use resources::{admission, capacity, discovery, grants, secret_uses};
+pub use state::grants::{Grants, GrantsCopy};
 pub use state::guarded::Guarded;
 pub use state::{LoadError, Revisions, State, audit, events, invited, requests, resource_key};
 pub use table::{Change, Key, Record, Table, number_key, pair_key, pair_prefix, path_key};

@@ -80,7 +80,8 @@ fn trial_is_limited_and_needs_a_prober_that_knows_trials() {
     let target = |i| Target { key: format!("t{i}"), ..spec.targets[0].clone() };
     spec.targets = (0..TRIAL_RUNS_MAX + 3).map(target).collect();
     world.join("old", "a");
-    let before = trials::plan(&world.state, &draft).expect("a plan");
+    let before =
+        trials::plan(&world.state, &draft, probity_core::Grants::of(&world.state)).expect("a plan");
     let capabilities = vec![Capability { name: TRIAL_CAPABILITY.into(), ..Capability::default() }];
     let hello = Some(ProberHello { name: "new".into(), capabilities, ..ProberHello::default() });
     world.apply(Op::FleetChange(FleetChange {
@@ -88,7 +89,8 @@ fn trial_is_limited_and_needs_a_prober_that_knows_trials() {
         ..FleetChange::default()
     }));
 
-    let plan = trials::plan(&world.state, &draft).expect("a plan");
+    let plan =
+        trials::plan(&world.state, &draft, probity_core::Grants::of(&world.state)).expect("a plan");
 
     assert!(before.runs[0].prober.as_ref().is_err_and(|why| why.contains("upgrade")));
     assert_eq!((plan.runs.len(), plan.targets_left_out), (TRIAL_RUNS_MAX, 3));

@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use probity_core::State;
+use probity_core::{GrantsCopy, State};
 use probity_otel::Otel;
 use probity_replica::{Fatal, Replica};
 use probity_rpc::tls::TlsFiles;
@@ -94,6 +94,7 @@ pub(crate) fn connect(
         looks: Default::default(),
         revisions: std::sync::Mutex::new(state.revisions()),
         agenda: watch::Sender::new(Agenda::of(state)),
+        grants: watch::Sender::new(Arc::new(GrantsCopy::of(state))),
         apply_times,
         own_traces: settings.otel.enabled().then(|| settings.links.clone()),
         applying: watch::Sender::new(false),

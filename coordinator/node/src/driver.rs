@@ -350,6 +350,7 @@ impl ReplicaThread {
         if let Ok(mut revisions) = shared.revisions.lock() {
             *revisions = state.revisions();
         }
+        shared.publish_grants(state);
         let agenda = Agenda::of(state);
         shared.agenda.send_if_modified(|known| std::mem::replace(known, agenda) != agenda);
         self.channels.applied.send_replace(self.driver.replica().applied());

@@ -1,9 +1,9 @@
 //! The data of a member that its tasks and the replica's thread share.
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 
-use probity_core::Revisions;
+use probity_core::{GrantsCopy, Revisions, State};
 use tokio::sync::{Semaphore, watch};
 
 use crate::clock::ClusterClock;
@@ -64,6 +64,8 @@ pub struct Shared {
     pub(crate) revisions: Mutex<Revisions>,
     /// The work that the state has for the leader's tasks.
     pub agenda: watch::Sender<agenda::Agenda>,
+    /// A copy of the grants, so that a member can send a page while its state is busy.
+    pub grants: watch::Sender<Arc<GrantsCopy>>,
     /// When commands were applied, for traces.
     pub(crate) apply_times: ApplyTimes,
     /// See `Live::own_traces`.
@@ -72,4 +74,13 @@ pub struct Shared {
     pub applying: watch::Sender<bool>,
     /// By how much the network stretches the time-outs between members.
     pub stretch: watch::Sender<probity_replica::Stretch>,
+}
+
+impl Shared {
+    /// Copies the grants if they have changed.
+    pub(crate) fn publish_grants(&self, state: &State) {
+        if !self.grants.borrow().is_copy_of(state) {
+            self.grants.send_replace(Arc::new(GrantsCopy::of(state)));
+        }
+    }
 }

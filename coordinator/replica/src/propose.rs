@@ -164,8 +164,13 @@ mod tests {
             ApplyResources { base_revision: 7, delete: vec![gone.clone()], ..Default::default() };
         let draft = Draft::of(first).and(Command { op: op(later), ..Command::default() });
         let whole = Command::decode(&draft.stamped(1, 5)[..]).expect("a command");
-        let all =
-            ApplyResources { base_revision: 7, put: vec![probe], delete: vec![gone], purge: true };
+        let all = ApplyResources {
+            base_revision: 7,
+            put: vec![probe],
+            delete: vec![gone],
+            purge: true,
+            ..Default::default()
+        };
         let request_id = "r".to_owned();
         assert_eq!(
             whole,

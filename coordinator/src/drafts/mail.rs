@@ -1,6 +1,7 @@
 //! Turns the fields of the form for an e-mail receiver into its documents and its secret.
 
 use probity_proto::ResourceKind::{Receiver, Route};
+use probity_proto::secret_uses::SecretUses;
 use probity_proto::v1::receiver_spec;
 use probity_proto::v1::resource::Spec;
 use probity_rpc::v1::{AddReceiverRequest, MailServer};
@@ -11,7 +12,6 @@ use tonic::Status;
 
 use super::parse::{self, text_of};
 use crate::form_secrets::{self, NewSecret};
-use crate::notify::secret_routes::of_mail;
 
 /// Adds an e-mail receiver, with a route for all alerts of its namespace.
 #[derive(Deserialize, JsonSchema)]
@@ -74,7 +74,7 @@ pub(crate) fn define(
     };
     match &spec.receiver {
         Some(receiver_spec::Receiver::Email(mail)) if !username.is_empty() => {
-            let mut to = of_mail(mail).destinations(&file, None);
+            let mut to = SecretUses::of_mail(mail).destinations(&file, None);
             to.hosts = to.routes.iter().filter_map(|route| route.host.clone()).collect();
             Ok((text, Some(NewSecret::new(file, password.clone(), namespace, &to))))
         }

@@ -195,6 +195,13 @@ impl Operator for OperatorService {
             .map(|stream| Response::new(Box::pin(stream) as Self::BackupStream))
     }
 
+    async fn revoke_grant(
+        &self,
+        request: Request<RevokeGrantRequest>,
+    ) -> Result<Response<RevokeGrantReply>, Status> {
+        self.take_secret_back(request).await.map(Response::new)
+    }
+
     async fn accept_targets(
         &self,
         request: Request<AcceptTargetsRequest>,

@@ -14,7 +14,6 @@ use super::service::watch_body::WatchBody;
 use super::service::watches::{grpc_message, read_reply};
 use crate::auth::{Admitted, LastingAccess, replaced_body};
 use crate::leader::prometheus::again::read_again;
-use crate::secret_uses::gaps;
 
 pub(super) type WatchStream =
     Pin<Box<dyn tokio_stream::Stream<Item = Result<ReadReply, Status>> + Send>>;
@@ -23,12 +22,6 @@ impl api::MetricSources for OperatorService {
     fn read_again(&self, objective: [String; 2], time: Range<i64>) -> api::Points<'_> {
         let read = read_again(&self.node, &self.clients.prometheus, objective, time);
         Box::pin(async { read.await.map_err(|error| error.to_string()) })
-    }
-}
-
-impl api::Host for OperatorService {
-    fn secret_warnings<'a>(&'a self, scope: &'a Scope) -> api::HostWarnings<'a> {
-        Box::pin(gaps::warnings(&self.node, &self.notifier.endpoints.secrets, scope))
     }
 }
 

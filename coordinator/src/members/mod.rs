@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+pub(crate) mod allow_files;
 pub(crate) mod find;
 pub(crate) mod form;
 pub(crate) mod own_clock;

@@ -46,9 +46,6 @@ pub(crate) const UNUSABLE_PER_NAMESPACE: usize = 5;
 const OUTCOME_PAUSES: [Duration; 3] =
     [Duration::from_millis(200), Duration::from_millis(600), Duration::from_millis(1_200)];
 
-/// The addresses of a receiver have all its routes.
-static NO_USES: SecretUses = SecretUses(std::collections::BTreeMap::new());
-
 /// One place to which a receiver's notifications go.
 pub(crate) enum Endpoint {
     Http(HttpEndpoint),
@@ -93,8 +90,18 @@ impl Endpoints {
         Endpoints { secrets, egress, unreachable, tokens, clocks }
     }
 
-    fn reader<'a>(&'a self, namespace: &'a str, hidden: &'a Redactor) -> Reader<'a> {
-        Reader { secrets: &self.secrets, egress: &self.egress, namespace, hidden, uses: &NO_USES }
+    fn reader<'a>(
+        &'a self,
+        namespace: &'a str,
+        uses: &'a SecretUses,
+        hidden: &'a Redactor,
+    ) -> Reader<'a> {
+        Reader { secrets: &self.secrets, egress: &self.egress, namespace, hidden, uses }
+    }
+
+    /// The same with other secrets, for predictions.
+    pub(crate) fn with_secrets(&self, secrets: Secrets) -> Endpoints {
+        Endpoints { secrets, ..self.clone() }
     }
 
     /// Returns the endpoints of a receiver, or why it cannot be notified from this host. The
@@ -105,7 +112,8 @@ impl Endpoints {
         receiver: &Receiver,
         hidden: &Redactor,
     ) -> Result<Vec<Endpoint>, Error> {
-        let reader = self.reader(namespace, hidden);
+        let uses = SecretUses::of_receiver(receiver);
+        let reader = self.reader(namespace, &uses, hidden);
         let mut found = Vec::new();
         for address in kind(receiver).addresses() {
             found.push(match address {
@@ -208,14 +216,17 @@ impl Endpoints {
         }
     }
 
-    /// Reads the JSON document at an address.
+    /// Reads the JSON document at an address of a receiver.
     pub(crate) async fn read(
         &self,
         namespace: &str,
+        receiver: &Receiver,
         address: HttpAddress<'_>,
     ) -> Result<Value, String> {
         let hidden = Redactor::default();
-        let read = async { self.reader(namespace, &hidden).http(address).await?.get("").await };
+        let uses = SecretUses::of_receiver(receiver);
+        let read =
+            async { self.reader(namespace, &uses, &hidden).http(address).await?.get("").await };
         read.await.map_err(|failure| hidden.text(failure.text))
     }
 

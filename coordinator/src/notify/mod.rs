@@ -34,7 +34,6 @@ pub(crate) mod receivers;
 mod refresh_token;
 pub(crate) mod relay;
 mod retries;
-pub(crate) mod secret_routes;
 mod signature;
 mod slow_receivers;
 mod smtp;

@@ -15,7 +15,6 @@ use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 use super::http_endpoint::{Credential, HttpEndpoint, parse_url};
 use super::mail_token::TokenRequest;
 use super::receivers::{HttpAddress, Key, Url, mailbox};
-use super::secret_routes::{add_http, of_mail};
 use super::signature::SigningKeys;
 use super::smtp::{MailServer, Proof};
 use crate::egress::{Egress, Proxy, TlsTexts, host_of};
@@ -33,7 +32,7 @@ pub(crate) struct Reader<'a> {
     pub(crate) egress: &'a Egress,
     pub(crate) namespace: &'a str,
     pub(crate) hidden: &'a Redactor,
-    /// The routes that the caller knows. The reader adds those of each address.
+    /// The routes of all secrets of the receiver or data source.
     pub(crate) uses: &'a SecretUses,
 }
 
@@ -126,14 +125,15 @@ impl Reader<'_> {
             Url::Open(url) => url.clone(),
             Url::Secret(name) => {
                 // Only the value shows the route, so the route is checked below.
-                uses.add([*name], &Destinations::default());
-                let url = Reader { uses: &uses, ..*self }.token(name, None).await?;
+                let mut unsent = SecretUses::default();
+                unsent.add([*name], &Destinations::default());
+                let url = Reader { uses: &unsent, ..*self }.token(name, None).await?;
                 self.hide_keys_in(&url);
+                uses.fill_url(&url);
                 url
             }
         };
         let parsed = parse_url(&url)?;
-        add_http(&mut uses, &address, &url, Vec::new());
         let reader = Reader { uses: &uses, ..*self };
         if let Url::Secret(name) = address.url
             && reader.token(name, None).await? != url
@@ -171,19 +171,17 @@ impl Reader<'_> {
     }
 
     pub(crate) async fn mail_server(&self, r: &EmailReceiver) -> Result<MailServer, Error> {
-        let uses = of_mail(r);
-        let reader = Reader { uses: &uses, ..*self };
         let (host, port) = r.server.rsplit_once(':').unwrap_or((&r.server, ""));
         let port = port.parse().map_err(|_| format!("invalid mail server {:?}", r.server))?;
         let mut login = None;
         if let Some(BasicAuth { username, password_secret_ref }) = &r.auth {
-            let password = reader.optional(password_secret_ref, host).await?;
+            let password = self.optional(password_secret_ref, host).await?;
             // This is how the password appears in the commands.
             self.hidden.add(&STANDARD.encode(&password));
             self.hidden.add(&STANDARD.encode(format!("\0{username}\0{password}")));
             login = Some((username.clone(), Proof::Password(password)));
         } else if let Some(oauth2) = &r.oauth2 {
-            let request = reader.token_request(oauth2, host).await?;
+            let request = self.token_request(oauth2, host).await?;
             login = Some((oauth2.username.clone(), Proof::Token(Box::new(request))));
         }
         let address = |text: &String| mailbox(text).map(|mailbox| mailbox.email);
@@ -191,7 +189,7 @@ impl Reader<'_> {
             host: host.to_owned(),
             port,
             tls: r.tls(),
-            ca: reader.optional(&r.ca_secret_ref, host).await?,
+            ca: self.optional(&r.ca_secret_ref, host).await?,
             login,
             from: address(&r.from)?,
             to: r.to.iter().map(address).collect::<Result<_, _>>()?,

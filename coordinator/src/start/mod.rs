@@ -155,6 +155,7 @@ async fn start_parts(
         None => None,
     };
     let member = Member::start(&config, &listeners, stop)?;
+    common.secrets.follow_grants(member.node.shared.grants.subscribe());
     if let Some((listener, page)) = public {
         member.spawn(public::serve(listener, page, member.node.clone(), member.stop.clone()));
     }

@@ -5,7 +5,8 @@ use tokio::sync::watch;
 
 use super::Member;
 use crate::config::CoordinatorConfig;
-use crate::members::{own_disk, own_files};
+use crate::form_secrets::{SecretsDir, unused};
+use crate::members::{allow_files, own_disk, own_files};
 use crate::notify::notifier::Notifier;
 use crate::notify::{changed_secrets, heartbeat, late_sends, no_quorum, urgent};
 
@@ -20,6 +21,7 @@ impl Member {
         }
         self.node.warnings().keep_until_set(WarningKind::DiskSpaceLow);
         self.node.warnings().keep_until_set(WarningKind::ClocksDiffer);
+        self.node.warnings().keep_until_set(WarningKind::AllowFileInvalid);
         let node = || self.node.clone();
         let (found, urgent) = watch::channel(Default::default());
         for switch in config.heartbeats.clone() {
@@ -41,6 +43,10 @@ impl Member {
         });
         self.spawn_until_stop(notifier.clone().watch_fitness(node()));
         self.spawn_until_stop(changed_secrets::watch(node(), notifier.endpoints.clone()));
+        self.spawn_until_stop(allow_files::watch(node(), notifier.endpoints.secrets.clone()));
+        if let Some(dir) = config.secrets_dir.clone().filter(|_| config.auto_init) {
+            self.spawn_until_stop(unused::remove(node(), SecretsDir(dir)));
+        }
         self.spawn_until_stop(late_sends::run(node(), config.tls.clone()));
         self.spawn_until_stop(own_disk::watch(node(), config.data_dir.clone()));
         self.spawn_until_stop(own_files::watch(node(), config.data_dir.clone()));

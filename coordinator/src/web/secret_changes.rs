@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use probity_api::{Changed, ProbeEdit, ProbeTrial};
+use probity_core::Grants;
 use probity_core::fleet::trials;
 use probity_proto::credentials::{self, Scope};
 use probity_proto::secret_uses::Destinations;
@@ -99,7 +100,8 @@ async fn other_hosts(
     dir: Option<&SecretsDir>,
 ) -> Result<Option<String>, Status> {
     let found = on.node.query(move |state, _| {
-        let runs = trials::plan(state, &probe).into_iter().flat_map(|plan| plan.runs);
+        let runs =
+            trials::plan(state, &probe, Grants::of(state)).into_iter().flat_map(|plan| plan.runs);
         let probers = runs.filter_map(|run| state.probers.get(&run.prober.ok()?));
         BTreeSet::from_iter(probers.map(|prober| zone::host_of(prober).to_owned()))
     });

@@ -99,13 +99,14 @@ impl Webhooks {
     async fn episodes(
         &self,
         (namespace, receiver): (&str, &str),
+        settings: &Receiver,
         inbound: &dyn Inbound,
         about: About<'_>,
     ) -> Result<BTreeSet<String>, Error> {
         let keys = match about {
             About::Key(key) => vec![key],
             About::Listed { address, keys } => {
-                keys(&self.endpoints.read(namespace, address).await?)
+                keys(&self.endpoints.read(namespace, settings, address).await?)
             }
             About::Unknown(reason) => {
                 tracing::warn!(namespace, receiver, reason, "cannot find the alert of a webhook");
@@ -178,7 +179,7 @@ async fn receive(
     let Some(News { about, kind, person, at_us }) = inbound.parse(&body, now_us) else {
         return "ignored: not about the state of an alert\n".into_response();
     };
-    let episodes = match webhooks.episodes((&namespace, &receiver), inbound, about).await {
+    let episodes = match webhooks.episodes((&namespace, &receiver), &spec, inbound, about).await {
         Ok(episodes) => episodes,
         Err(error) => return failed(error.to_string()),
     };

@@ -273,6 +273,8 @@ impl Services {
             events,
             stop.clone(),
         ));
+        let secrets = context.secrets().clone();
+        tokio::spawn(stop.clone().run_until_cancelled_owned(secrets.watch_allow_files()));
         let recordings = crate::store::recordings::Recordings::new(&config.data_dir);
         tokio::spawn(stop.clone().run_until_cancelled_owned(recordings.prune_hourly()));
         if config.self_check.is_on() {
@@ -409,6 +411,7 @@ impl Driver {
             sick_reason,
             pods: self.announced.take_changed_pods(),
             span_export: crate::telemetry::health::span_export(self.context.otel.span_report()),
+            invalid_allow_file: self.context.secrets().broken_allow_file(),
         };
         permit.send(ProberMessage { message: Some(ToCoordinator::Heartbeat(heartbeat)) });
     }

@@ -9,9 +9,10 @@ use probity_otel::SpanIds;
 use probity_proto::certificates::first_expiry_s;
 use probity_proto::credentials;
 use probity_proto::secret_refs::is_credential_name;
-use probity_proto::secret_uses::SecretUses;
+use probity_proto::secret_uses::{SecretUses, Standing};
 use probity_proto::v1::{AddressFamily, CheckSpec, NetOptions, Reason, SeenCertificate};
 use probity_resources::oddity::Oddity;
+use probity_rpc::allow_file::SecretUse;
 use probity_rpc::redact::Redactor;
 use probity_session::Phase;
 use tokio::time::Instant;
@@ -53,6 +54,8 @@ pub(crate) struct Attempt<'c> {
     /// The check as its probe defines it. Its routes decide which secrets the attempt may read.
     pub(crate) written: Option<&'c CheckSpec>,
     uses: OnceLock<SecretUses>,
+    /// The same for the secrets whose use is kept from before the upgrade.
+    kept_uses: OnceLock<SecretUses>,
     /// Whether `minDays` is the default, which shrinks for a certificate with a short lifetime.
     pub(crate) has_default_days: bool,
     pub(crate) net: &'c NetOptions,
@@ -98,6 +101,7 @@ impl<'c> Attempt<'c> {
             secrets: &[],
             written: None,
             uses: OnceLock::new(),
+            kept_uses: OnceLock::new(),
             has_default_days: false,
             net,
             family: net.family(),
@@ -148,10 +152,15 @@ impl<'c> Attempt<'c> {
         name: &str,
         to: &str,
     ) -> Result<String, Failure> {
-        let uses =
-            self.uses.get_or_init(|| self.written.map(SecretUses::of_check).unwrap_or_default());
-        let to = uses.destinations(name, Some(to));
-        let secret = self.context.secrets.read_for(name, self.namespace, &to, purpose).await;
+        let standing = match self.written {
+            Some(check) if self.context.needs_grants => Standing::in_check(check, name),
+            Some(_) | None => Standing::Given,
+        };
+        let list = || self.written.map(|check| SecretUses::of_check_as(check, standing));
+        let uses = if standing == Standing::Kept { &self.kept_uses } else { &self.uses };
+        let to = uses.get_or_init(|| list().unwrap_or_default()).destinations(name, Some(to));
+        let asked = SecretUse { name, namespace: self.namespace, to: &to, standing };
+        let secret = self.context.secrets.read_for(&asked, purpose).await;
         let secret = secret.map_err(|e| Failure::new(Reason::SecretMissing, e.to_string()))?;
         self.hidden.add(&secret);
         Ok(secret)
@@ -159,7 +168,7 @@ impl<'c> Attempt<'c> {
 
     /// Whether the attempt has read a secret, or has used another credential.
     pub(crate) fn has_used_secret(&self) -> bool {
-        self.uses.get().is_some() || !self.hidden.is_empty()
+        self.uses.get().is_some() || self.kept_uses.get().is_some() || !self.hidden.is_empty()
     }
 
     /// Hides the credentials in `value` from the attempt's messages, if `name` is a header such as

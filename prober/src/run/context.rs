@@ -25,6 +25,7 @@ pub struct ProbeContext {
     pub(crate) policy: AddressPolicy,
     pub(crate) resolvers: Resolvers,
     pub(crate) secrets: Secrets,
+    pub(crate) needs_grants: bool,
     pub(crate) tls: tls::Tls,
     pub(crate) patterns: Arc<Patterns>,
     /// What only one kind of probe uses, such as HTTP connections or ICMP sockets.
@@ -49,6 +50,9 @@ pub struct ContextConfig {
     /// Whether every secret needs an allow file before a probe may use it. An allow file says which
     /// probes may use a secret. For a secret named `token`, the file is `token.allow`.
     pub secrets_need_allow: bool,
+    /// Whether the checks come from a cluster. A command that reads its own user's files needs no
+    /// grants.
+    pub needs_grants: bool,
     /// Names of secrets of the prober itself. No probe may use them.
     pub own_secrets: BTreeSet<String>,
     /// The source of the Secrets of Kubernetes.
@@ -72,6 +76,7 @@ impl ProbeContext {
             secrets: Secrets::new(config.secrets_dir, config.secrets_need_allow, config.secrets)
                 .with_coordinators(config.coordinators)
                 .without(config.own_secrets),
+            needs_grants: config.needs_grants,
             tls: tls::Tls::load(),
             patterns: Arc::new(Patterns::new()),
             states: KindStates::default(),

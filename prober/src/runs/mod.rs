@@ -78,6 +78,7 @@ pub(crate) fn context_config(config: &ProberConfig) -> ContextConfig {
         address_policy: config.address_policy,
         secrets_dir: config.secrets_dir.clone(),
         secrets_need_allow: config.secrets_need_allow,
+        needs_grants: true,
         coordinators: Some(crate::secrets::team::Coordinators {
             prober: config.name.clone(),
             members: config.known_members(),

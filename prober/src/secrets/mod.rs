@@ -1,9 +1,9 @@
 //! Reads secrets from files in the host's secrets directory. A file is read each time that its
 //! secret is needed. No message contains a secret's value (rule R11).
 //!
-//! The file `NAME.allow` beside a secret says which probes may use the secret (see
-//! [`probity_rpc::secrets`]). Without this restriction, a user could write a probe that sends any
-//! secret to the user's own server.
+//! The file `NAME.allow` and the cluster's grants say which probes may use a secret (see
+//! [`probity_rpc::secret_gate`]). Without this restriction, a user could write a probe that sends
+//! any secret to the user's own server.
 
 pub(crate) mod team;
 
@@ -11,20 +11,24 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use data_encoding::HEXLOWER;
 use probity_error::{Context, Error};
-use probity_proto::secret_uses::Destinations;
+use probity_rpc::allow_file::SecretUse;
 use probity_rpc::kept_secrets::KeptSecrets;
-use probity_rpc::secrets::{self, ReadError, allowed};
+use probity_rpc::secret_gate::SecretGate;
+use probity_rpc::secrets::{self, ReadError};
 use quick_cache::sync::{Cache, DefaultLifecycle};
 use quick_cache::{DefaultHashBuilder, OptionsBuilder, UnitWeighter};
+use tokio::sync::watch;
 
 use team::Coordinators;
 
 /// Limits the cache of "lent" secrets, which are the secrets that come from a blackbox_exporter
 /// configuration.
 const LENT_MAX: usize = 2_048;
+const ALLOW_FILES_EVERY: Duration = Duration::from_secs(30);
 
 /// What a probe does with a secret.
 #[derive(Debug, Clone, Copy)]
@@ -40,10 +44,8 @@ pub(crate) enum Purpose {
 /// The secrets of a host.
 #[derive(Clone)]
 pub(crate) struct Secrets {
-    dir: Option<PathBuf>,
-    /// Whether probes may only use secrets that have an allow file. For a secret `NAME`, the file
-    /// `NAME.allow` says which probes may use it.
-    need_allow: bool,
+    gate: Option<SecretGate>,
+    broken_allow_file: watch::Sender<String>,
     /// The names of the secrets that are reserved for the prober itself, such as the token that
     /// protects its HTTP server. No probe may use them.
     own: BTreeSet<String>,
@@ -57,7 +59,9 @@ pub(crate) struct Secrets {
 
 impl std::fmt::Debug for Secrets {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Secrets").field("dir", &self.dir).finish_non_exhaustive()
+        f.debug_struct("Secrets")
+            .field("dir", &self.gate.as_ref().map(SecretGate::dir))
+            .finish_non_exhaustive()
     }
 }
 
@@ -82,7 +86,15 @@ impl Secrets {
     ) -> Secrets {
         let own = BTreeSet::new();
         let lent = Arc::new(lent_cache());
-        Secrets { dir, need_allow, own, given, lent, of_kubernetes: None }
+        let gate = dir.map(|dir| SecretGate::new(dir, need_allow));
+        Secrets {
+            gate,
+            broken_allow_file: watch::Sender::default(),
+            own,
+            given,
+            lent,
+            of_kubernetes: None,
+        }
     }
 
     pub(crate) fn with_coordinators(self, coordinators: Option<Coordinators>) -> Secrets {
@@ -105,16 +117,28 @@ impl Secrets {
         name
     }
 
-    /// Reads a secret for a probe. `namespace` is the probe's namespace, and `to` is where the
-    /// probe will send the secret. A line break at the end of the secret is removed. The error
+    /// Looks for invalid `.allow` files until the future is dropped.
+    pub(crate) async fn watch_allow_files(self) {
+        let Some(gate) = &self.gate else { return };
+        loop {
+            self.broken_allow_file.send_replace(gate.find_broken().await.unwrap_or_default());
+            probity_server::beat::wait(ALLOW_FILES_EVERY).await;
+        }
+    }
+
+    /// Describes an `.allow` file that blocks new uses of its secret. Empty if there is none.
+    pub(crate) fn broken_allow_file(&self) -> String {
+        self.broken_allow_file.borrow().clone()
+    }
+
+    /// Reads a secret for a probe. A line break at the end of the secret is removed. The error
     /// never contains the secret.
     pub(crate) async fn read_for(
         &self,
-        name: &str,
-        namespace: &str,
-        to: &Destinations,
+        asked: &SecretUse<'_>,
         purpose: Purpose,
     ) -> Result<String, Error> {
+        let SecretUse { name, namespace, .. } = *asked;
         if self.own.contains(name) {
             return Err(format!(
                 "secret {name:?} belongs to the prober itself and is not available to probes"
@@ -136,11 +160,12 @@ impl Secrets {
             return trim(name, &text, purpose);
         }
         probity_resources::secret_name(name)?;
-        let dir = self
-            .dir
+        let gate = self
+            .gate
             .as_ref()
             .ok_or_else(|| format!("cannot find secret {name:?}: this host has no secretsDir"))?;
-        allowed(dir, self.need_allow, name, namespace, to).await?;
+        gate.admit(asked).await.map_err(Error::from_source)?;
+        let dir = gate.dir();
         let text = match purpose {
             Purpose::Token | Purpose::Text => secrets::read(dir, name).await,
             Purpose::Body => secrets::read_bytes(dir, name).await.and_then(|bytes| {
@@ -162,7 +187,15 @@ fn trim(name: &str, text: &str, purpose: Purpose) -> Result<String, Error> {
 
 #[cfg(test)]
 mod tests {
+    use probity_proto::secret_uses::{Destinations, Standing};
+
     use super::*;
+
+    async fn read(secrets: &Secrets, name: &str, purpose: Purpose) -> Result<String, Error> {
+        let to = &Destinations::default();
+        let asked = SecretUse { name, namespace: "shop", to, standing: Standing::Given };
+        secrets.read_for(&asked, purpose).await
+    }
 
     #[tokio::test]
     async fn token_cannot_be_empty_and_only_a_body_keeps_a_byte_order_mark() {
@@ -183,7 +216,7 @@ mod tests {
                 Err("secret \"empty\" is empty: put its value into the file"),
             ),
         ] {
-            let read = secrets.read_for(name, "shop", &Destinations::default(), purpose).await;
+            let read = read(&secrets, name, purpose).await;
             assert_eq!(read, expected.map(String::from).map_err(Error::from), "{purpose:?}");
         }
     }
@@ -197,9 +230,7 @@ mod tests {
         std::fs::write(dir.join("token"), "s3cret\n").expect("a file");
         std::os::unix::fs::symlink("../tls.key", dir.join("stolen")).expect("a link");
         let secrets = Secrets::new(Some(dir), false, BTreeMap::new());
-        let read = async |name: &str| {
-            secrets.read_for(name, "shop", &Destinations::default(), Purpose::Token).await
-        };
+        let read = async |name: &str| read(&secrets, name, Purpose::Token).await;
         assert_eq!(read("token").await, Ok("s3cret".to_owned()));
         let error = read("stolen").await.expect_err("a link to a private key");
         assert!(

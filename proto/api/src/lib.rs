@@ -37,6 +37,7 @@ pub use incident::*;
 pub use probe::probes::*;
 pub use probe::recent_runs::*;
 pub use probe::why;
+pub use probity_proto::names::OWNER;
 pub use read::csv;
 pub use read::objects::*;
 pub use read::records::*;

@@ -379,6 +379,7 @@ pub const RULES: &[Rule] = &[
     write("Operator/RepairCluster", ADMINISTER, Scope::Cluster),
     write("Operator/TransferLeader", ADMINISTER, Scope::Cluster),
     write("Operator/AcceptTargets", CHANGE, Scope::Namespace),
+    write("Operator/RevokeGrant", ADMINISTER, Scope::Namespace),
     write("Operator/TestReceiver", CHANGE, Scope::Namespace),
     write("Operator/SilenceAlerts", CHANGE, Scope::Namespace),
     write("Operator/EndSilence", CHANGE, Scope::Namespace),

@@ -1,31 +1,23 @@
 //! Parses and writes the file `NAME.allow`, and decides whether it permits a use of the secret.
 //!
-//! `namespaces` lists the namespaces whose resources may use the secret, and `hosts` the names to
-//! which they may address it. Each line `#!route HOST[:PORT] [SETTING...]` permits one route, and a
-//! file without such a line permits all. Those lines are YAML comments because release 0.6.0
-//! rejects an unknown key: an older prober or a rollback then still uses the secret.
+//! `namespaces` lists the namespaces to which the host gives the secret; without that list, a use
+//! needs a grant. `hosts` has the names to which resources may address the secret. Each line
+//! `#!route HOST[:PORT] [SETTING...]` permits one route. Without such a line, `hosts` permits direct
+//! connections with verified TLS.
+//!
+//! A use that is kept from before command version 8 has the rights that the file gave it then: a
+//! missing list, or a missing route, limits nothing.
 
-use std::collections::BTreeSet;
 use std::fmt;
 
-use data_encoding::HEXLOWER;
-use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
-use probity_proto::secret_uses::{Destinations, Route, Setting, split_authority};
+use probity_proto::secret_uses::{Destinations, ROUTE_START, RouteLine, Standing, host_matches};
 use probity_proto::text::shorten;
 use serde::Deserialize;
 
-const ROUTE_START: &str = "#!route";
-/// The host of a line that permits any host.
-const ANY_HOST: &str = "*";
-/// The settings that choose the server. A route must have the same ones as its line.
-const PATH_SETTINGS: [&str; 3] = ["hosts=", "proxy=", "resolver="];
-/// The other settings, which a route may omit.
-const TRUST_SETTINGS: [&str; 6] =
-    ["plaintext", "skipVerify", "ca=", "serverName=", "hostHeader=", "resolverCa="];
-/// Keeps the value of a setting in one word.
-const ESCAPED: &AsciiSet = &CONTROLS.add(b' ').add(b'%').add(b'`');
-/// 128 bits of SHA-256 identify certificates, and keep a line short.
-const FINGERPRINT_BYTES: usize = 16;
+/// The start of a line that is a rule, although YAML reads it as a comment.
+const RULE_START: &str = "#!";
+/// The entry of `namespaces` that gives the secret to all of them.
+const ALL_NAMESPACES: &str = "*";
 /// A message names this many hosts and routes. A probe can have thousands.
 const NAMED_MAX: usize = 3;
 const LINE_CHARS_MAX: usize = 1_000;
@@ -44,9 +36,12 @@ pub enum Invalid {
          hostHeader="
     )]
     Route(usize),
+    /// The line with this number begins with `#!`, and is not a route.
+    #[error("line {0}: expected `#!route HOST[:PORT]`; a comment begins with `# `")]
+    UnknownRule(usize),
 }
 
-/// The rules for one secret. The default permits everything.
+/// The rules for one secret. The default stands for a secret without a file.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct AllowFile {
@@ -56,6 +51,9 @@ pub struct AllowFile {
     hosts: Option<Vec<String>>,
     #[serde(skip)]
     routes: Vec<RouteLine>,
+    /// The number of the first line with an unknown rule.
+    #[serde(skip)]
+    unknown_rule: Option<usize>,
 }
 
 /// Deserialises an allow-list, such as `namespaces:`. A YAML key without a value becomes an empty
@@ -77,9 +75,19 @@ impl AllowFile {
         for (index, line) in text.lines().enumerate() {
             if line.replace([' ', '\t'], "").to_ascii_lowercase().contains(ROUTE_START) {
                 file.routes.push(RouteLine::parse(line).ok_or(Invalid::Route(index + 1))?);
+            } else if line.contains(RULE_START) {
+                file.unknown_rule.get_or_insert(index + 1);
             }
         }
         Ok(file)
+    }
+
+    /// Fails for an unknown rule, which was a comment for the uses that are kept.
+    pub fn for_new_uses(self) -> Result<AllowFile, Invalid> {
+        match self.unknown_rule {
+            Some(line) => Err(Invalid::UnknownRule(line)),
+            None => Ok(self),
+        }
     }
 
     /// The text of a file that permits only these namespaces, hosts and routes.
@@ -90,157 +98,105 @@ impl AllowFile {
         text
     }
 
-    /// Checks that a resource in `namespace` may send the secret `name` to all of `to`.
-    pub fn check(&self, name: &str, namespace: &str, to: &Destinations) -> Result<(), Denied> {
-        let has_namespace = |all: &Vec<String>| all.iter().any(|listed| listed == namespace);
+    /// Checks that the file permits a use.
+    pub fn check(&self, asked: &SecretUse<'_>) -> Result<(), Denied> {
+        let SecretUse { name, namespace, to, standing } = *asked;
         let has_host = |host: &str| {
-            let lists = |all: &Vec<String>| all.iter().any(|pattern| matches(pattern, host));
+            let lists = |all: &Vec<String>| all.iter().any(|pattern| host_matches(pattern, host));
             self.hosts.as_ref().is_none_or(|all| !host.is_empty() && lists(all))
         };
-        let mut denied = Denied {
-            secret: name.to_owned(),
-            namespace: None,
-            hosts: to.hosts.iter().filter(|host| !has_host(host)).cloned().collect(),
-            routes: Vec::new(),
+        let is_listed = |listed: &String| listed == namespace || listed == ALL_NAMESPACES;
+        let owner = match &self.namespaces {
+            Some(all) if !all.iter().any(is_listed) => Some(Owner::OtherNamespaces),
+            None if standing == Standing::NotGiven => Some(Owner::Cluster),
+            Some(_) | None => None,
         };
-        if !self.namespaces.as_ref().is_none_or(has_namespace) {
-            denied.namespace = Some(namespace.to_owned());
-        }
-        if !self.routes.is_empty() {
-            let asked = to.routes.iter().map(|route| RouteLine::of(route));
-            denied.routes.extend(asked.filter(|one| !self.routes.iter().any(|l| l.permits(one))));
-        }
-        if denied.namespace.is_none() && denied.hosts.is_empty() && denied.routes.is_empty() {
+        let denied = Denied {
+            secret: name.to_owned(),
+            namespace: namespace.to_owned(),
+            owner,
+            hosts: to.hosts.iter().filter(|host| !has_host(host)).cloned().collect(),
+            routes: self.missing_routes(asked),
+        };
+        if denied.owner.is_none() && denied.hosts.is_empty() && denied.routes.is_empty() {
             return Ok(());
         }
         Err(denied)
     }
 
-    /// Whether the file limits the names of hosts, but not the routes to them.
-    pub fn limits_only_names(&self) -> bool {
-        self.hosts.is_some() && self.routes.is_empty()
-    }
-
-    /// Whether resources of all namespaces may use the secret.
-    pub fn permits_all_namespaces(&self) -> bool {
-        self.namespaces.is_none()
-    }
-}
-
-/// Whether `pattern` matches `host`. A plain pattern matches only that host. A pattern such as
-/// `*.example.com` matches the subdomains of `example.com`.
-fn matches(pattern: &str, host: &str) -> bool {
-    let plain =
-        |text: &str| text.trim_end_matches('.').trim_matches(['[', ']']).to_ascii_lowercase();
-    let (pattern, host) = (plain(pattern), plain(host));
-    match pattern.strip_prefix("*.") {
-        Some(above) => {
-            host.strip_suffix(above).is_some_and(|below| below.len() > 1 && below.ends_with('.'))
-        }
-        None => pattern == host,
-    }
-}
-
-/// A route as a line of the file.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct RouteLine {
-    host: String,
-    port: Option<u16>,
-    settings: BTreeSet<String>,
-}
-
-impl RouteLine {
-    /// The line that permits a route.
-    pub fn of(route: &Route) -> RouteLine {
-        RouteLine {
-            host: route.host.as_deref().unwrap_or(ANY_HOST).to_owned(),
-            port: route.port,
-            settings: route.settings.iter().map(word_of).collect(),
-        }
-    }
-
-    fn parse(line: &str) -> Option<RouteLine> {
-        let mut words = line.split_whitespace();
-        if words.next()? != ROUTE_START {
-            return None;
-        }
-        let server = words.next()?;
-        let (host, port) = match server.strip_prefix("*.") {
-            _ if server == ANY_HOST => (ANY_HOST.to_owned(), None),
-            Some(above) => {
-                split_authority(above).map(|(host, port)| (format!("*.{host}"), port))?
-            }
-            None => split_authority(server).map(|(host, port)| (host.to_owned(), port))?,
+    /// The lines that the file needs for a use.
+    fn missing_routes(&self, asked: &SecretUse<'_>) -> Vec<RouteLine> {
+        let not_in = |lines: &[RouteLine]| {
+            let all = asked.to.routes.iter().map(|route| RouteLine::of(route));
+            Vec::from_iter(all.filter(|one| !lines.iter().any(|line| line.permits(one))))
         };
-        let setting = |word: &str| {
-            let (key, value) = word.split_at(word.find('=').map_or(word.len(), |at| at + 1));
-            let is_known = PATH_SETTINGS.contains(&key) || TRUST_SETTINGS.contains(&key);
-            is_known.then(|| key.to_owned() + &value.to_ascii_lowercase())
-        };
-        Some(RouteLine { host, port, settings: words.map(setting).collect::<Option<_>>()? })
-    }
-
-    fn permits(&self, asked: &RouteLine) -> bool {
-        let is_path = |word: &String| PATH_SETTINGS.iter().any(|key| word.starts_with(key));
-        (self.host == ANY_HOST || matches(&self.host, &asked.host))
-            && self.port.is_none_or(|port| asked.port == Some(port))
-            && asked.settings.is_subset(&self.settings)
-            && !self.settings.difference(&asked.settings).any(is_path)
-    }
-}
-
-impl fmt::Display for RouteLine {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{ROUTE_START} {}", self.host)?;
-        if let Some(port) = self.port {
-            write!(f, ":{port}")?;
+        if !self.routes.is_empty() {
+            return not_in(&self.routes);
         }
-        self.settings.iter().try_for_each(|word| write!(f, " {word}"))
+        let Some(hosts) = &self.hosts else { return Vec::new() };
+        if asked.standing == Standing::Kept {
+            return Vec::new();
+        }
+        // A host named `*` matches no name, so it must not permit all routes either.
+        let patterns = hosts.iter().filter(|pattern| *pattern != "*");
+        let direct = Vec::from_iter(patterns.map(|pattern| RouteLine::direct(pattern)));
+        // An unlisted name needs only its entry in `hosts`.
+        let needed = direct.iter().cloned().chain(
+            asked
+                .to
+                .hosts
+                .iter()
+                .filter(|host| !host.is_empty())
+                .map(|host| RouteLine::direct(host)),
+        );
+        let mut missing = not_in(&Vec::from_iter(needed));
+        if !missing.is_empty() {
+            // The first line ends the direct routes, which other resources may use.
+            missing.extend(direct);
+        }
+        missing
     }
 }
 
-fn word_of(setting: &Setting) -> String {
-    let (key, value) = match setting {
-        Setting::Plaintext => return "plaintext".to_owned(),
-        Setting::SkipVerify => return "skipVerify".to_owned(),
-        Setting::Hosts(entry) => ("hosts", entry.clone()),
-        Setting::Resolver(url) => ("resolver", url.clone()),
-        Setting::ResolverCa(pem) => ("resolverCa", fingerprint(pem)),
-        Setting::Proxy(url) => ("proxy", url.trim_end_matches('/').to_owned()),
-        Setting::Ca(pem) => ("ca", fingerprint(pem)),
-        Setting::CaSecret(name) => ("ca", format!("secret:{name}")),
-        Setting::ServerName(name) => ("serverName", name.clone()),
-        Setting::HostHeader(name) => ("hostHeader", name.clone()),
-    };
-    format!("{key}={}", utf8_percent_encode(&value, ESCAPED).to_string().to_ascii_lowercase())
-}
-
-/// Ignores white space, which a YAML formatter can change.
-fn fingerprint(pem: &str) -> String {
-    let text = String::from_iter(pem.split_whitespace());
-    let digest = ring::digest::digest(&ring::digest::SHA256, text.as_bytes());
-    HEXLOWER.encode(&digest.as_ref()[..FINGERPRINT_BYTES])
+/// A resource's use of a secret.
+#[derive(Debug, Clone, Copy, Hash)]
+pub struct SecretUse<'a> {
+    /// The name of the secret.
+    pub name: &'a str,
+    /// The namespace of the resource.
+    pub namespace: &'a str,
+    /// Where the resource sends the secret.
+    pub to: &'a Destinations,
+    /// What the cluster's grants say about this use.
+    pub standing: Standing,
 }
 
 /// Quotes the first lines for a message, and counts the others.
-pub fn quote_lines<T: fmt::Display>(
-    lines: impl IntoIterator<Item = T>,
-    named_max: usize,
-) -> String {
+fn quote_lines<T: fmt::Display>(lines: impl IntoIterator<Item = T>) -> String {
     let mut lines = lines.into_iter();
     let quote = |line: T| format!("`{}`", shorten(&line.to_string(), LINE_CHARS_MAX));
-    let named = Vec::from_iter(lines.by_ref().take(named_max).map(quote)).join(" and ");
+    let named = Vec::from_iter(lines.by_ref().take(NAMED_MAX).map(quote)).join(" and ");
     match lines.count() {
         0 => named,
         more => format!("{named} and {more} more"),
     }
 }
 
+/// The side that can give a secret to a namespace that lacks it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Owner {
+    /// The file lists other namespaces, and a grant cannot override that.
+    OtherNamespaces,
+    /// The file lists none, so a grant is enough.
+    Cluster,
+}
+
 /// What an `.allow` file lacks for a use of its secret.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Denied {
     secret: String,
-    namespace: Option<String>,
+    namespace: String,
+    owner: Option<Owner>,
     hosts: Vec<String>,
     routes: Vec<RouteLine>,
 }
@@ -249,35 +205,52 @@ impl std::error::Error for Denied {}
 
 impl fmt::Display for Denied {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Denied { secret, namespace, hosts, routes } = self;
+        let Denied { secret, namespace, owner, hosts, routes } = self;
         let mut faults = Vec::new();
-        if let Some(namespace) = namespace {
-            let fix = format!("add `{namespace}` to `namespaces`");
-            faults.push(("may not be used in this namespace", fix));
+        let mut by_admin = "";
+        match owner {
+            Some(Owner::OtherNamespaces) => {
+                let fix = format!("add `{namespace}` to `namespaces`");
+                faults.push(("may not be used in this namespace", fix));
+            }
+            Some(Owner::Cluster) => {
+                by_admin = "let an admin of the cluster apply this resource, or ";
+                let fix = format!("write `namespaces: [{namespace}]`");
+                faults.push(("was not given to this namespace for this server", fix));
+            }
+            None => {}
         }
         if hosts.iter().any(String::is_empty) {
             let fix = "remove `hosts`".to_owned();
             faults.push(("is limited to some hosts, and could be sent to any", fix));
         } else if !hosts.is_empty() {
-            let fix = format!("add {} to `hosts`", quote_lines(hosts, NAMED_MAX));
+            let fix = format!("add {} to `hosts`", quote_lines(hosts));
             faults.push(("may not be sent to this host", fix));
         }
         if !routes.is_empty() {
             let noun = if routes.len() == 1 { "line" } else { "lines" };
-            let fix = format!("add the {noun} {}", quote_lines(routes, NAMED_MAX));
+            let fix = format!("add the {noun} {}", quote_lines(routes));
             faults.push(("may not be sent by this route", fix));
         }
         let why = faults.first().map_or("", |(why, _)| why);
         let fixes = Vec::from_iter(faults.iter().map(|(_, fix)| fix.as_str())).join(", and ");
-        write!(f, "secret {secret:?} {why}: to permit that, in {secret}.allow on its host {fixes}")
+        write!(f, "secret {secret:?} {why}: to permit that, ")?;
+        write!(f, "{by_admin}in {secret}.allow on its host {fixes}")
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
     use std::sync::Arc;
 
+    use probity_proto::secret_uses::{Route, Setting};
+
     use super::*;
+
+    fn check(file: &AllowFile, namespace: &str, to: &Destinations) -> Result<(), Denied> {
+        file.check(&SecretUse { name: "key", namespace, to, standing: Standing::NotGiven })
+    }
 
     fn by(url: &str, settings: &[Setting]) -> Destinations {
         let routes = [Arc::new(Route::to_url(url, None).with(settings.to_vec()))].into();
@@ -299,14 +272,14 @@ mod tests {
             ("https://b.test:8443", vec![Setting::SkipVerify], false),
             ("https://b.test", vec![proxy()], false),
         ] {
-            let checked = file.check("key", "shop", &by(url, &settings));
+            let checked = check(&file, "shop", &by(url, &settings));
 
             assert_eq!(checked.is_ok(), is_permitted, "{url} {settings:?}");
         }
     }
 
     #[test]
-    fn written_file_permits_its_route_and_has_only_the_keys_of_the_last_release() {
+    fn written_file_permits_its_route_and_has_only_two_keys() {
         let odd = || "A b\n#!route * plaintext".to_owned();
         let mut settings = vec![Setting::SkipVerify];
         settings.extend([Setting::Hosts, Setting::Resolver, Setting::Proxy].map(|of| of(odd())));
@@ -317,7 +290,7 @@ mod tests {
         let text = AllowFile::text(&["shop".to_owned()], &to);
 
         let file = AllowFile::parse(&text).expect(&text);
-        assert_eq!(file.check("key", "shop", &to), Ok(()), "{text}");
+        assert_eq!(check(&file, "shop", &to), Ok(()), "{text}");
         assert_eq!(file.routes.len(), 1, "{text}");
         let keys: std::collections::BTreeMap<String, Vec<String>> =
             crate::yaml::parse(&text).expect(&text);
@@ -341,11 +314,60 @@ mod tests {
     }
 
     #[test]
+    fn unknown_rule_is_an_error_for_new_uses() {
+        for line in ["#!rotue a.test", "  #! port 443", "hosts: [a.test] #!rout a.test"] {
+            let file = AllowFile::parse(&format!("# A key!\n{line}\n")).expect("kept uses read it");
+
+            assert_eq!(file.for_new_uses().err(), Some(Invalid::UnknownRule(2)), "{line}");
+        }
+    }
+
+    #[test]
+    fn use_needs_the_file_or_a_grant_and_only_a_kept_one_has_any_route_to_its_hosts() {
+        let (kept, given, none) = (Standing::Kept, Standing::Given, Standing::NotGiven);
+        for (text, url, permitted) in [
+            ("{}", "http://a.test", &[kept, given][..]),
+            ("namespaces: [shop]", "http://a.test", &[kept, given, none]),
+            ("namespaces: ['*']", "http://a.test", &[kept, given, none]),
+            ("namespaces: [blog]", "https://a.test", &[]),
+            ("hosts: [a.test]", "https://a.test:8443", &[kept, given]),
+            ("hosts: ['::1']", "https://[::1]", &[kept, given]),
+            ("hosts: [a.test]", "http://a.test", &[kept]),
+            ("hosts: ['*']", "https://a.test", &[kept]),
+            ("{namespaces: [shop], hosts: ['*.a.test']}", "https://x.a.test", &[kept, given, none]),
+            // A token or a captured value has a route, and no entry in `Destinations::hosts`.
+            ("{namespaces: [shop], hosts: [a.test]}", "https://b.test", &[kept]),
+            ("hosts: [a.test]\n#!route a.test", "http://a.test", &[]),
+        ] {
+            let (file, to) = (AllowFile::parse(text).expect("valid"), by(url, &[]));
+            let permits = |standing: &Standing| {
+                let asked =
+                    SecretUse { name: "key", namespace: "shop", to: &to, standing: *standing };
+                file.check(&asked).is_ok()
+            };
+
+            let found = Vec::from_iter([kept, given, none].into_iter().filter(permits));
+
+            assert_eq!(found, permitted, "{text} {url}");
+        }
+    }
+
+    #[test]
+    fn advice_for_a_first_route_keeps_the_direct_ones() {
+        let file = AllowFile::parse("{namespaces: [shop], hosts: [a.test]}").expect("valid");
+
+        let denied = check(&file, "shop", &by("http://a.test", &[])).expect_err("plain text");
+
+        let advice = "add the lines `#!route a.test:80 plaintext` and `#!route a.test`";
+        assert!(denied.to_string().ends_with(advice), "{denied}");
+    }
+
+    #[test]
     fn denial_names_all_that_the_file_lacks() {
         let file = AllowFile::parse("namespaces: [a]\nhosts: [a.test]\n#!route a.test");
         let to = Destinations { hosts: ["b.test".to_owned()].into(), ..by("http://b.test", &[]) };
 
-        let denied = file.expect("valid").check("key", "b", &to).expect_err("another route");
+        let denied = check(&file.expect("valid"), "b", &to).expect_err("another route");
 
         assert_eq!(
             denied.to_string(),

@@ -22,6 +22,7 @@ pub mod pki;
 pub mod redact;
 pub mod refusal;
 pub mod renewal;
+pub mod secret_gate;
 pub mod secrets;
 mod status;
 pub mod tls;

@@ -1,22 +1,29 @@
 //! Lists where a resource sends each of its secrets.
 //!
-//! The host that reads a secret compares this list with the secret's `.allow` file. `add` writes
-//! that file from the same list, and `apply`, the review and `status` predict from it. A secret
-//! that is missing from the list has an unknown route, so an omission cannot disclose it.
+//! The host that reads a secret compares this list with the secret's `.allow` file, and the core
+//! with the grants. `add` writes that file from the same list, and `apply` and the review predict
+//! from it. A secret that is missing from the list has an unknown route, so an omission cannot
+//! disclose it.
 
+mod granted_route;
 mod of_check;
+mod of_coordinator;
 mod route;
+mod route_line;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-pub use route::{Route, Setting, split_authority};
+pub use granted_route::{GrantedRoute, Origin, Standing, source_digest};
+pub use of_coordinator::{OPSGENIE_URL, PAGERDUTY_URL, pagerduty_api_url};
+pub use route::{Route, Setting, StandIn, split_authority};
+pub use route_line::{ROUTE_START, RouteLine, host_matches, settings_permit};
 
 use crate::secret_refs;
 use crate::v1::{Header, HttpProxy, SecretHeader};
 
 /// Where one secret goes. Empty if its host only compares it with a received value.
-#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Destinations {
     /// The names that `hosts` in the `.allow` file must list. An empty name stands for any host.
     pub hosts: BTreeSet<String>,

@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::{Destinations, Route, SecretUses, Setting, names_in_values, of_secret_headers};
+use super::{
+    Destinations, Route, SecretUses, Setting, Standing, names_in_values, of_secret_headers,
+};
 use crate::probe_kind::{Description, Form};
 use crate::secret_refs::names;
 use crate::v1::check_kind::Kind;
@@ -11,10 +13,16 @@ use crate::v1::http_auth::Auth;
 use crate::v1::*;
 
 impl SecretUses {
-    /// The secrets that a prober reads for a check.
+    /// The secrets of a check.
     pub fn of_check(check: &CheckSpec) -> SecretUses {
+        SecretUses::of_check_as(check, Standing::Given)
+    }
+
+    /// The same for secrets with this standing. A kept use is not limited in where it passes a
+    /// [`LaterCapture`] on, because it could do so when it was stored.
+    pub fn of_check_as(check: &CheckSpec, standing: Standing) -> SecretUses {
         let lookups = check.net.as_deref().map(Setting::of_net).unwrap_or_default();
-        let mut list = List { uses: SecretUses::default(), lookups };
+        let mut list = List { uses: SecretUses::default(), lookups, standing };
         let Some(CheckKind { kind: Some(kind) }) = &check.kind else { return list.uses };
         match kind {
             Kind::Http(http) => list.add_http(http),
@@ -42,7 +50,8 @@ impl SecretUses {
                 let anywhere = Destinations { hosts, routes: [Arc::new(Route::unknown())].into() };
                 list.uses.add(secrets.values().map(String::as_str), &anywhere);
             }
-            Kind::Icmp(_) | Kind::Push(_) | Kind::Domain(_) => {}
+            Kind::Push(push) => list.uses.add([&*push.token_secret_ref], &Destinations::default()),
+            Kind::Icmp(_) | Kind::Domain(_) => {}
         }
         list.uses
     }
@@ -68,6 +77,7 @@ struct List {
     uses: SecretUses,
     /// The settings by which the check finds each of its servers.
     lookups: Vec<Setting>,
+    standing: Standing,
 }
 
 impl List {
@@ -170,7 +180,8 @@ impl List {
             }
             secrets.extend(exchanged);
             let is_source_known = route.host.is_some() && step.follow_redirects == 0;
-            later.extend(step.captures.iter().map(|capture| LaterCapture {
+            let followed = if self.standing == Standing::Kept { &[] } else { &step.captures[..] };
+            later.extend(followed.iter().map(|capture| LaterCapture {
                 reference: format!("$(captures.{})", capture.name),
                 source: is_source_known.then(|| route.clone()),
                 secrets: sent.clone(),

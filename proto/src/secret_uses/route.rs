@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use crate::v1::{Header, HttpProxy, NetOptions, ResolverServer, ResolverTransport, TlsOptions};
 
 /// A server, and the settings with which a resource connects to it.
-#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Route {
     /// The name or address in lower case. `None` if it can be any host.
     pub host: Option<String>,
@@ -17,10 +17,21 @@ pub struct Route {
     pub port: Option<u16>,
     /// Empty for a direct connection with verified TLS.
     pub settings: BTreeSet<Setting>,
+    /// What stands for the server in a resource that does not name it.
+    pub stand_in: Option<StandIn>,
+}
+
+/// What a resource has in the place of a server's name. A grant identifies the server by this.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum StandIn {
+    /// An address with references, or with another ambiguous part.
+    Text(String),
+    /// The name of the secret that is the URL.
+    UrlSecret(String),
 }
 
 /// A setting of a resource that can change who receives a request.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Setting {
     /// The request is sent without TLS.
     Plaintext,
@@ -50,9 +61,13 @@ impl Route {
         Route::default().with([Setting::Plaintext])
     }
 
+    fn to_text(text: &str) -> Route {
+        Route { stand_in: Some(StandIn::Text(text.to_owned())), ..Route::unknown() }
+    }
+
     /// The route to `HOST` or `HOST:PORT`, without TLS.
     pub fn to_address(address: &str) -> Route {
-        let Some((host, port)) = split_authority(address) else { return Route::unknown() };
+        let Some((host, port)) = split_authority(address) else { return Route::to_text(address) };
         Route { host: Some(host.to_ascii_lowercase()), port, ..Route::unknown() }
     }
 
@@ -65,7 +80,7 @@ impl Route {
             "https" | "wss" => Route { port: or_port(443), ..plain }.with_tls(trust),
             "http" | "ws" => Route { port: or_port(80), ..plain },
             "socks5" => plain,
-            _ => Route::unknown().with(trust),
+            _ => Route::to_text(url).with(trust),
         }
     }
 

@@ -91,8 +91,7 @@ fn summary(status: &Status) -> Vec<Line> {
     for gap in status.zone_gaps.iter().filter(|gap| !gap.counts) {
         lines.push(format!("note      {}", gap.message).into());
     }
-    let warnings = status.unnotified_probes.iter().chain(&status.secret_warnings);
-    lines.extend(warnings.map(|l| format!("warning   {l}").into()));
+    lines.extend(status.unnotified_probes.iter().map(|l| format!("warning   {l}").into()));
     let differing = status.differing_settings.iter().chain(&status.differing_files);
     lines.extend(differing.map(|line| format!("note      {line}").into()));
     for name in &status.game_days.running {

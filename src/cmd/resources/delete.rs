@@ -1,5 +1,6 @@
-//! The command `delete`: deletes resources, ends silences, and removes stopped probers. It resolves
-//! all names before the first change. With `--remove-from-file`, it also changes the files of `up`.
+//! The command `delete`: deletes resources and grants, ends silences, and removes stopped probers.
+//! It resolves all names before the first change. With `--remove-from-file`, it also changes the
+//! files of `up`.
 
 use std::collections::BTreeMap;
 use std::process::ExitCode;
@@ -25,6 +26,12 @@ use crate::{Fail, Outcome};
 pub(crate) async fn run(api: &mut Api, args: DeleteArgs) -> Outcome {
     let keys = match &args.kind {
         None => keys_of_files(&args.file, api)?,
+        Some(first)
+            if Kind::parse(first).is_ok_and(|kind| kind == Kind::Grant)
+                && !args.names.is_empty() =>
+        {
+            return super::grants::revoke(api, &args.names).await;
+        }
         Some(first) => {
             let mut names = Vec::new();
             for query in queries(first, &args.names)? {
@@ -200,6 +207,7 @@ fn key_of(name: Name) -> Result<ResourceKey, Fail> {
             });
         }
         Kind::Prober | Kind::Silence => format!("delete {name}"),
+        Kind::Grant => format!("delete grant {word} -n {}", name.namespace),
         Kind::Member => format!("cluster remove {word}"),
         Kind::Token => format!("token revoke {word}"),
         Kind::GameDay => format!("gameday abort {name}"),

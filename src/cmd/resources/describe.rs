@@ -117,7 +117,8 @@ async fn description(api: &mut Api, name: &Name, value: &Value) -> Result<Option
         | Kind::Audit
         | Kind::Annotation
         | Kind::Token
-        | Kind::Revocation => return Ok(None),
+        | Kind::Revocation
+        | Kind::Grant => return Ok(None),
     };
     let path =
         format!("/api/v1/events?namespace={}&for={}", encode(&api.namespace), encode(&subject));

@@ -6,6 +6,7 @@ pub(crate) mod delete;
 pub(crate) mod describe;
 pub(crate) mod edit;
 pub(crate) mod get;
+mod grants;
 pub(crate) mod import;
 mod source_files;
 pub(crate) mod targets;

@@ -17,7 +17,7 @@ const ROWS: [(&str, &[&str]); 6] = [
 ];
 
 /// The titles of the metrics whose names do not make a clear one.
-const TITLES: [(&str, &str); 39] = [
+const TITLES: [(&str, &str); 40] = [
     ("alert_firing", "Firing alerts"),
     ("backup_failing", "Failing backups"),
     ("build_info", "Versions"),

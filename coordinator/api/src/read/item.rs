@@ -70,6 +70,7 @@ items! {
     Annotation: Kind::Annotations,
     Token: Kind::Tokens,
     Revocation: Kind::Revocations,
+    SecretGrant: Kind::Grants,
 }
 
 impl Listed for Probe {

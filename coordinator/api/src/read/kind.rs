@@ -41,6 +41,8 @@ pub enum Kind {
     Tokens,
     /// The revoked credentials.
     Revocations,
+    /// The secrets that were given to namespaces.
+    Grants,
 }
 
 impl Kind {
@@ -63,6 +65,7 @@ impl Kind {
             Kind::Annotations,
             Kind::Tokens,
             Kind::Revocations,
+            Kind::Grants,
         ])
     }
 
@@ -85,6 +88,7 @@ impl Kind {
             Kind::Annotations => "annotations",
             Kind::Tokens => "tokens",
             Kind::Revocations => "revocations",
+            Kind::Grants => "grants",
         }
     }
 
@@ -110,7 +114,8 @@ impl Kind {
             | Kind::Audit
             | Kind::Annotations
             | Kind::Tokens
-            | Kind::Revocations => &[],
+            | Kind::Revocations
+            | Kind::Grants => &[],
         }
     }
 
@@ -160,6 +165,7 @@ impl Kind {
             Kind::Annotations => Some(&[AnnotationRecord::TABLE]),
             Kind::Tokens => Some(&[TokenRecord::TABLE]),
             Kind::Revocations => Some(&[RevocationRecord::TABLE]),
+            Kind::Grants => Some(&[GrantRecord::TABLE]),
         }
     }
 

@@ -169,6 +169,7 @@ impl Route {
             Kind::Annotations => objects::<Annotation>,
             Kind::Tokens => objects::<Token>,
             Kind::Revocations => objects::<Revocation>,
+            Kind::Grants => objects::<SecretGrant>,
         };
         schema(self, schemas)
     }

@@ -4,7 +4,6 @@
 //! Most reads may take long, so they first wait for a permit (see `read_slots.rs`). A read of a
 //! single object skips the wait, unless that object is a probe or a prober.
 
-use std::pin::Pin;
 use std::sync::Arc;
 
 use probity_api::{self as wire, AsOf, ErrorCode};
@@ -43,16 +42,6 @@ pub async fn slot(scope: &Scope) -> Result<Slot, ViewError> {
     })
 }
 
-/// The warnings of a host, which take time to find.
-pub type HostWarnings<'a> =
-    Pin<Box<dyn Future<Output = Result<Vec<String>, ProposeError>> + Send + 'a>>;
-
-/// What a coordinator can read outside of the state.
-pub trait Host: MetricSources {
-    /// Compares the resources that `scope` may read with this host's `.allow` files.
-    fn secret_warnings<'a>(&'a self, scope: &'a Scope) -> HostWarnings<'a>;
-}
-
 /// An answer as JSON text.
 #[derive(Debug)]
 pub struct Answer {
@@ -72,11 +61,11 @@ impl Answer {
 }
 
 /// Answers a path such as `/api/v1/probes?namespace=shop`, limited to what `scope` may see. A list
-/// ends at `whole`, unless the request asks for smaller pages. The status and a verification
-/// also ask the `host`.
+/// ends at `whole`, unless the request asks for smaller pages. A verification also asks the
+/// `host`.
 pub(crate) async fn answer(
     node: &impl StateReader,
-    host: Option<&dyn Host>,
+    host: Option<&dyn MetricSources>,
     path: &str,
     scope: &Scope,
     whole: PageSize,
@@ -98,7 +87,7 @@ pub(crate) async fn objects(
 
 async fn read<T: Send + 'static>(
     node: &impl StateReader,
-    host: Option<&dyn Host>,
+    host: Option<&dyn MetricSources>,
     asked: Result<ReadRequest, ViewError>,
     scope: &Scope,
     finish: fn(Content, AsOf) -> T,
@@ -117,10 +106,7 @@ async fn read<T: Send + 'static>(
     };
     let read = match asked {
         ReadRequest::Status => {
-            let mut status = totals::status(node, scope, totals::survey(node, scope)).await?;
-            if let Some(host) = host {
-                status.body.secret_warnings = host.secret_warnings(scope).await?;
-            }
+            let status = totals::status(node, scope, totals::survey(node, scope)).await?;
             Ok((Content::Status(Box::new(status.body)), status.as_of))
         }
         ReadRequest::Probes(query) => listing::probes(node, Arc::new(query), None).await?,

@@ -20,7 +20,7 @@ use crate::slo::compliance::Asked;
 use crate::uptime::history::{HistoryOf, Period};
 use crate::uptime::report;
 use crate::uptime::report::UptimeQuery;
-use crate::{Answer, Host, Incident, Item, PageSize, Scope, Survey, ViewError, Wall};
+use crate::{Answer, Incident, Item, MetricSources, PageSize, Scope, Survey, ViewError, Wall};
 
 /// A read in progress.
 pub type Read<'a, T> = Pin<Box<dyn Future<Output = Result<T, ProposeError>> + Send + 'a>>;
@@ -28,7 +28,7 @@ pub type Read<'a, T> = Pin<Box<dyn Future<Output = Result<T, ProposeError>> + Se
 /// Answers a path of the API with JSON. A list ends at `whole`.
 pub fn answer<'a>(
     node: &'a Node,
-    host: Option<&'a dyn Host>,
+    host: Option<&'a dyn MetricSources>,
     path: &'a str,
     scope: &'a Scope,
     whole: PageSize,

@@ -324,6 +324,17 @@ pub(crate) fn token(t: &TokenRecord) -> Object<wire::Token> {
     })
 }
 
+pub(crate) fn grant(g: &GrantRecord) -> Object<wire::SecretGrant> {
+    let name = probity_proto::names::of_grant(&g.secret, &g.server);
+    named("Grant", &g.namespace, &name).with(wire::SecretGrant {
+        secret: g.secret.clone(),
+        server: text(&g.server),
+        settings: g.settings.clone(),
+        at: timestamp(g.at_us),
+        actor: (!g.is_kept).then(|| g.actor.clone()),
+    })
+}
+
 pub(crate) fn revocation(r: &RevocationRecord) -> Object<wire::Revocation> {
     let (kind, of) = r.subject.split_once('/').unwrap_or(("", &r.subject));
     named("Revocation", "", of).with(wire::Revocation {

@@ -156,6 +156,9 @@ impl List {
                 })
             }
             Kind::Annotations => self.pick_annotations(state, query, turn),
+            Kind::Grants => self.rows(state.grants.after(&self.after), turn, |g| {
+                sees(&g.namespace).then(|| Picked::made(items::grant(g)))
+            }),
             Kind::Tokens => self.rows(state.tokens.after(&self.after), turn, |t| {
                 Some(Picked::made(items::token(t)))
             }),

@@ -131,6 +131,7 @@ fn run(state: &mut State, index: u64, command: &Command) -> Result<Applied, Refu
         Op::CreateToken(op) => applied.token = Some(Box::new(access::create(state, command, op)?)),
         Op::UseToken(op) => applied = use_token(state, index, command, op)?,
         Op::Revoke(op) => applied.name = revoke(state, command, op)?,
+        Op::RevokeGrants(op) => resources::grants::revoke(state, command, op)?,
         Op::DiscoverTargets(op) => discovery::apply_discovery(state, op)?,
         Op::AcceptTargets(op) => discovery::accept(state, command, op)?,
         Op::StartDrill(op) => applied.name = drills::start(state, command, op)?.to_string(),

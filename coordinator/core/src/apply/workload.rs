@@ -49,6 +49,7 @@ pub fn is_long(state: &State, command: &Command, rows_max: usize) -> bool {
         Some(Op::DiscoverTargets(op)) => {
             op.targets.len() + checks_of(&op.namespace, &op.probe) > rows_max
         }
+        Some(Op::RevokeGrants(_)) => state.checks.len() > rows_max,
         Some(Op::StartDrill(_) | Op::AbortDrill(_)) => state.resources.len() > rows_max,
         Some(Op::AcceptTargets(op)) => {
             let found = state.discoveries.get(&path_key([&op.namespace, &op.probe]));

@@ -18,6 +18,7 @@ pub mod prober_state;
 pub(crate) mod recency;
 pub mod recent_runs;
 pub(crate) mod results;
+pub(crate) mod secret_rights;
 mod series;
 pub mod verdict;
 pub mod votes;
@@ -33,6 +34,7 @@ use probity_proto::v1::*;
 use probity_proto::{key, lower};
 
 use crate::ranking;
+use crate::state::grants::Grants;
 use crate::state::{State, resource_key, slos};
 use crate::table::path_key;
 
@@ -121,7 +123,9 @@ pub(crate) fn of_targets(
         .iter()
         .filter_map(|target| {
             // These conversions succeeded before, when the command was proposed.
-            let check_spec = lower::check_spec(spec, target).ok()?;
+            let mut check_spec = lower::check_spec(spec, target).ok()?;
+            check_spec.secret_rights =
+                secret_rights::of_check(state, Grants::of(state), (resource, spec), &check_spec);
             let placement = placement_of(namespace, spec, &check_spec, target).ok()?;
             let check = CheckName { namespace, probe, target: &target.key }.to_string();
             Some(CheckRecord {

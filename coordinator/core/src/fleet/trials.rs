@@ -13,6 +13,7 @@ use super::placement::{Fleet, explain_unplaceable};
 use crate::bounds::TRIAL_RUNS_MAX;
 use crate::checks;
 
+use crate::state::grants::Grants;
 use crate::state::{State, audit};
 
 /// The runs of one trial.
@@ -36,7 +37,7 @@ pub struct PlannedRun {
 }
 
 /// Plans a trial of a probe, which need not be stored. Targets that are not up come first.
-pub fn plan(state: &State, probe: &Resource) -> Result<Plan, String> {
+pub fn plan(state: &State, probe: &Resource, grants: Grants<'_>) -> Result<Plan, String> {
     let Some(Spec::Probe(spec)) = &probe.spec else { return Ok(Plan::default()) };
     if lower::push(spec.kind.as_ref()).is_some() {
         return Err("no prober runs a push check: start its job instead".to_owned());
@@ -59,7 +60,9 @@ pub fn plan(state: &State, probe: &Resource) -> Result<Plan, String> {
     let mut runs = Vec::new();
     for target in &targets {
         let check = name_of(target);
-        let lowered = lower::check_spec(spec, target)?;
+        let mut lowered = lower::check_spec(spec, target)?;
+        lowered.secret_rights =
+            checks::secret_rights::of_check(state, grants, (probe, spec), &lowered);
         let run = |prober| PlannedRun { check: check.clone(), spec: lowered.clone(), prober };
         match probers(
             state,

@@ -25,6 +25,7 @@ use crate::alerting::{self, AlertSource, HasSource};
 use crate::checks::older_documents;
 use crate::fleet::{push, rebalance, service_names};
 use crate::ranking::NODE_LABEL;
+use crate::resources::grants;
 use crate::state::{State, desired_changes};
 use crate::table::{Record, pair_prefix};
 
@@ -131,6 +132,7 @@ pub(crate) fn complete(state: &mut State, before: u32) {
         former_words::replace(state);
         typed_facts::fill(state);
         revocations::end_tokens_of_names(state);
+        grants::keep_stored_uses(state);
     }
     revocations::complete(state);
 }

@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 
 use probity_proto::ResourceKind;
 use probity_proto::bugs::{self, Bug};
+use probity_proto::secret_uses::source_digest;
 use probity_proto::v1::alert_evidence::{Problem, TargetsHeld};
 use probity_proto::v1::discovery::Source;
 use probity_proto::v1::resource::Spec;
@@ -21,7 +22,7 @@ use super::check_sync;
 use crate::alerting::built_in::{self, BuiltInAlert, blind};
 use crate::bounds::TARGETS_MAX;
 use crate::refusal::refused;
-use crate::state::{State, audit, events, resource_key};
+use crate::state::{Rule, State, audit, events, resource_key};
 use crate::table::path_key;
 
 /// If a new set of targets is smaller than the current set by more than this percentage, it is held
@@ -82,10 +83,12 @@ pub(crate) fn apply_discovery(state: &mut State, op: &DiscoverTargets) -> Result
         note_event(state, &record, message);
     }
     record.note = op.note.clone();
+    let source = present_source(state, &op.namespace, &op.probe);
     if must_hold(state, &record, op) {
+        record.held_source = source;
         hold(state, record, &op.targets);
     } else {
-        take(state, record, op.targets.clone());
+        take(state, record, op.targets.clone(), source);
     }
     Ok(())
 }
@@ -163,10 +166,11 @@ pub fn is_news(state: &State, op: &DiscoverTargets) -> bool {
         return known.failing_since_us == 0 || known.error != op.error;
     }
     let held = must_hold(state, known, op);
+    let source = present_source(state, &op.namespace, &op.probe);
     let other = if held {
-        known.held_since_us == 0 || known.held != op.targets
+        known.held_since_us == 0 || known.held != op.targets || known.held_source != source
     } else {
-        known.held_since_us != 0 || known.targets != op.targets
+        known.held_since_us != 0 || known.targets != op.targets || known.source != source
     };
     known.failing_since_us != 0 || known.note != op.note || other
 }
@@ -205,27 +209,30 @@ pub(crate) fn accept(
         &before,
         &after,
     );
-    let held = std::mem::take(&mut record.held);
-    take(state, record, held);
+    let (held, source) = (std::mem::take(&mut record.held), record.held_source.clone());
+    take(state, record, held, source);
     Ok(())
 }
 
 /// Replaces the probe's discovered targets with `targets`. Creates checks for the new targets, and
 /// removes the checks of the targets that are gone. If another list of targets was waiting for
 /// approval, discards that list.
-fn take(state: &mut State, mut record: DiscoveryRecord, targets: Vec<Target>) {
+fn take(state: &mut State, mut record: DiscoveryRecord, targets: Vec<Target>, source: String) {
     let old: BTreeMap<String, Target> = std::mem::replace(&mut record.targets, targets)
         .into_iter()
         .map(|t| (t.key.clone(), t))
         .collect();
     let (namespace, probe) = (record.namespace.clone(), record.probe.clone());
     record.held.clear();
+    record.held_source.clear();
     if std::mem::take(&mut record.held_since_us) != 0 {
         built_in::resolve(
             state,
             BuiltInAlert::TargetsHeld { namespace: &namespace, probe: &probe },
         );
     }
+    // The source decides which secrets the checks may send to these targets.
+    let has_new_source = std::mem::replace(&mut record.source, source) != record.source;
     let changed: Vec<Target> =
         record.targets.iter().filter(|t| old.get(&t.key) != Some(t)).cloned().collect();
     let gone: Vec<String> = old
@@ -233,21 +240,31 @@ fn take(state: &mut State, mut record: DiscoveryRecord, targets: Vec<Target>) {
         .filter(|key| record.targets.binary_search_by(|t| t.key.cmp(key)).is_err())
         .cloned()
         .collect();
-    if changed.is_empty() && gone.is_empty() {
-        store(state, record);
-        return;
+    if !changed.is_empty() || !gone.is_empty() {
+        record.changed_at_us = state.now();
+        let new = changed.iter().filter(|t| !old.contains_key(&t.key)).count();
+        let message = format!(
+            "{} targets: {new} added, {} removed, {} changed",
+            record.targets.len(),
+            gone.len(),
+            changed.len() - new
+        );
+        note_event(state, &record, message);
     }
-    record.changed_at_us = state.now();
-    let new = changed.iter().filter(|t| !old.contains_key(&t.key)).count();
-    let message = format!(
-        "{} targets: {new} added, {} removed, {} changed",
-        record.targets.len(),
-        gone.len(),
-        changed.len() - new
-    );
-    note_event(state, &record, message);
+    let changed = if has_new_source { record.targets.clone() } else { changed };
     store(state, record);
-    check_sync::sync_targets(state, &namespace, &probe, &changed, &gone);
+    if !changed.is_empty() || !gone.is_empty() {
+        check_sync::sync_targets(state, &namespace, &probe, &changed, &gone);
+    }
+}
+
+/// The value for [`DiscoveryRecord::source`] of a result that arrives now.
+fn present_source(state: &State, namespace: &str, probe: &str) -> String {
+    let spec = with_discovery(state, namespace, probe).map(|(_, spec)| spec);
+    match spec.and_then(|spec| spec.discovery.as_deref()) {
+        Some(discovery) if state.follows(Rule::Grants) => source_digest(discovery),
+        Some(_) | None => String::new(),
+    }
 }
 
 /// Forgets the discovered targets if the probe is gone or has no discovery any more.

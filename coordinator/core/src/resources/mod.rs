@@ -8,10 +8,12 @@ pub mod capacity;
 pub(crate) mod check_sync;
 mod difference;
 pub mod discovery;
+pub mod grants;
 pub(crate) mod objective_sync;
 mod past_windows;
 mod pauses;
 pub(crate) mod quotients;
+pub mod secret_uses;
 pub(crate) mod windows;
 
 use std::collections::BTreeSet;
@@ -54,7 +56,7 @@ pub(crate) fn apply(
     }
     let mut changes = Vec::new();
     // Probes whose checks must be updated, as (namespace, name).
-    let mut probes = BTreeSet::new();
+    let mut probes = grants::give(state, command, op);
     for key in &op.delete {
         if let Some(old) =
             state.resources.remove(&resource_key(&key.kind, &key.namespace, &key.name))

@@ -6,6 +6,7 @@ pub(crate) mod desired_log;
 pub(crate) mod durations;
 pub mod events;
 pub(crate) mod facts;
+pub(crate) mod grants;
 pub(crate) mod guarded;
 pub(crate) mod hosts;
 pub(crate) mod index;
@@ -279,6 +280,9 @@ state! {
     tokens: TokenRecord = 40, key |r| Key::from(&r.id);
     /// Credentials that are rejected.
     revocations: RevocationRecord = 41, key |r| Key::from(&r.subject);
+    /// The routes by which namespaces may send secrets.
+    grants: GrantRecord = 43,
+        key |r| path_key([&r.namespace, &r.secret, &r.server, &r.settings.join(" ")]);
     /// The probers that have joined by an invitation.
     invited: InvitedProberRecord = 42, key |r| Key::from(&r.name);
     /// The targets that were discovered for a probe.

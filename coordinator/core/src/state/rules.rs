@@ -95,4 +95,6 @@ rules! {
     TlsReconnects = 8;
     /// A game day starts and aborts by the most that an SLO can have spent of its budget.
     WorstBudget = 8;
+    /// A namespace needs a grant, or an `.allow` file, for each use of a secret.
+    Grants = 8;
 }

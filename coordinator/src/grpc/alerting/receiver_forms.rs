@@ -215,7 +215,7 @@ impl OperatorService {
             };
             if self.node.query(needs_resolves).await? {
                 reply.notes.push(format!(
-                    "The secret {secret} stays in secretsDir, to resolve the open alerts."
+                    "The secret {secret} stays in secretsDir until the open alerts are resolved."
                 ));
                 return Ok(reply);
             }

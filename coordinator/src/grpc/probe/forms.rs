@@ -21,6 +21,8 @@ use crate::grpc::resources::browser_edits::{editing, request_of};
 use crate::grpc::resources::change_report::key_of;
 use crate::grpc::resources::paging_review::Edit;
 use crate::grpc::service::{OperatorService, run_blocking};
+use crate::secret_uses::prospect::may_give;
+use crate::secret_uses::unusable;
 
 const KIND: ResourceKind = ResourceKind::Probe;
 
@@ -68,6 +70,7 @@ impl OperatorService {
         if let Some(stored) = self.find(KIND, &namespace, &name).await?
             && let Some(Place::Added(path)) = self.place_of(&stored, updated_at_us)?
         {
+            self.must_not_gain_secrets(&admitted, &probe).await?;
             let stage = move || AddedFile::read(&path, &stored)?.stage_edit(&probe, &policy);
             let staged = run_blocking(stage).await??;
             let reply = self.apply_text(admitted, namespace, request_id, text).await?;
@@ -76,6 +79,25 @@ impl OperatorService {
         }
         let edit = BrowserEdit { key: Some(key_of(&probe)), updated_at_us };
         self.apply_edit(admitted, edit, request_id, text).await
+    }
+
+    /// `up` applies its files with rights in the whole cluster. So a user without these rights must
+    /// not write a use of a secret into a file, unless the namespace has that secret already.
+    async fn must_not_gain_secrets(
+        &self,
+        admitted: &Admitted,
+        probe: &Resource,
+    ) -> Result<(), Status> {
+        if may_give(&admitted.caller) {
+            return Ok(());
+        }
+        let present = self.node.shared.grants.borrow().clone();
+        let secrets = self.notifier.endpoints.secrets.assuming(present);
+        let rejected = unusable::find_on_any_host(&self.node, &secrets, probe).await;
+        match rejected.into_iter().next() {
+            Some(first) => Err(Status::permission_denied(first.message)),
+            None => Ok(()),
+        }
     }
 
     /// Reviews the saving of a probe, or the deletion of a receiver.

@@ -6,7 +6,8 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, LazyLock};
 
 use probity_core::fleet::trials::{self, Plan, PlannedRun};
-use probity_core::{State, resource_key};
+use probity_core::grants::Handover;
+use probity_core::{Grants, State, resource_key};
 use probity_proto::check::CheckName;
 use probity_proto::credentials::bare_url;
 use probity_proto::v1::command::Op;
@@ -21,6 +22,7 @@ use tonic::{Request, Status};
 
 use crate::auth::Admitted;
 use crate::grpc::service::OperatorService;
+use crate::secret_uses::prospect::{Prospect, may_give};
 
 /// Limits for the trials in progress, so that the button is not a load generator.
 const TRIALS_MAX: usize = 16;
@@ -59,7 +61,10 @@ impl OperatorService {
         let TryProbeRequest { namespace, definition } = request.into_inner();
         let draft = self.parse_one(&admitted, ResourceKind::Probe, &namespace, &definition).await?;
         let record = RecordTrial { namespace, probe: draft.name.clone(), ..RecordTrial::default() };
-        let plan = self.node.query(move |state, _| trials::plan(state, &draft)).await?;
+        let handover = may_give(&admitted.caller).then_some(Handover::Form);
+        let grants = Prospect::of(&self.node, handover, vec![&draft]).await?.grants;
+        let plan =
+            self.node.query(move |state, _| trials::plan(state, &draft, grants.view())).await?;
         self.run_plan(&admitted, record, plan.map_err(Status::failed_precondition)?).await
     }
 
@@ -70,8 +75,9 @@ impl OperatorService {
         let admitted = self.admit_to(&request, &request.get_ref().namespace).await?;
         let RunProbeRequest { namespace, name } = request.into_inner();
         let key = resource_key(ResourceKind::Probe.name(), &namespace, &name);
-        let found =
-            self.node.query(move |state, _| Some(trials::plan(state, state.resources.get(&key)?)));
+        let found = self.node.query(move |state, _| {
+            Some(trials::plan(state, state.resources.get(&key)?, Grants::of(state)))
+        });
         let Some(plan) = found.await? else {
             return Err(Status::not_found(format!("no probe {name:?} in namespace {namespace:?}")));
         };

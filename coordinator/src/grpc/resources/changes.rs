@@ -9,6 +9,7 @@ use probity_coordinator_node::ProposeError;
 use probity_core::State;
 use probity_otel::work::WORK;
 use probity_proto::ResourceKind;
+use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use probity_resources::Parsed;
 use probity_rpc::v1::*;
@@ -16,11 +17,13 @@ use tonic::{Request, Status};
 use tracing::{Instrument, info_span, instrument};
 
 use super::legacy_defaults;
+use super::paging_review::Edit;
 use super::review::Review;
 use crate::auth::Admitted;
 use crate::calendar::maintenance;
 use crate::grpc::service::{OperatorService, run_blocking};
 use crate::leader::prometheus::review::{Findings, Questions};
+use crate::secret_uses::prospect::{self, Prospect};
 use crate::secret_uses::unusable::Candidates;
 
 /// Number of tries for a change of resources that conflicts with concurrent changes.
@@ -41,28 +44,42 @@ impl OperatorService {
         let caller = admitted.caller.name.clone();
         let namespace = asked.default_namespace.clone();
         let accepted = asked.accept.clone();
+        let handover = prospect::handover(&admitted);
+        // The review of pages has its own notes about secrets.
+        let has_review = asked.dry_run && asked.review;
         let (files, bytes) = (asked.files.len(), asked.files.iter().map(|f| f.text.len()).sum());
         let parse = info_span!(target: WORK, "parse", probity.files = files, probity.bytes = bytes);
         let place = self.parsing.begin(&caller, bytes)?;
         let parsing = self.parse_change(&caller, asked, admitted);
         let (mut review, questions, candidates) = parsing.instrument(parse).await?;
         drop(place);
-        let secrets = &self.notifier.endpoints.secrets;
-        review.file_warnings.extend(candidates.warnings(&self.node, secrets).await);
+        let prospect = candidates.prospect(&self.node, handover).await?;
+        let secrets = self.notifier.endpoints.secrets.assuming(prospect.grants.clone());
+        if !has_review {
+            review.file_warnings.extend(candidates.warnings(&self.node, &secrets).await);
+        }
         let reviewed = self.ask_and_decide(review, questions).await?;
         if !reviewed.missing().is_empty() {
             return Err(Status::not_found(unknown_keys(reviewed.missing())));
         }
         let answer = info_span!(target: WORK, "answer");
         if reviewed.has_quick_reply() {
-            return Ok(self.note_publications(answer.in_scope(|| reviewed.reply())));
+            return Ok(self.add_notes(answer.in_scope(|| reviewed.reply()), &prospect));
         }
         let finish = move || (reviewed.edit(), reviewed.reply());
         let (edit, mut reply) = run_blocking(finish).instrument(answer).await?;
         if let Some(edit) = edit {
+            let edit = Edit { secrets: Some(secrets), ..edit };
             reply.review_json = self.review_pages(&caller, &namespace, edit, accepted).await?;
         }
-        Ok(self.note_publications(reply))
+        Ok(self.add_notes(reply, &prospect))
+    }
+
+    fn add_notes(&self, mut reply: ApplyReply, prospect: &Prospect) -> ApplyReply {
+        if reply.problems.is_empty() {
+            reply.notes.extend(prospect.notes());
+        }
+        self.note_publications(reply)
     }
 
     /// Parses a change, and begins its review. Stored probes keep their legacy defaults.
@@ -132,6 +149,18 @@ impl OperatorService {
             return Err(Status::not_found(unknown_keys(reviewed.missing())));
         }
         Ok(reviewed.reply())
+    }
+
+    /// Handles `delete grant`.
+    pub(crate) async fn take_secret_back(
+        &self,
+        request: Request<RevokeGrantRequest>,
+    ) -> Result<RevokeGrantReply, Status> {
+        let admitted = self.admit_to(&request, &request.get_ref().namespace).await?;
+        let RevokeGrantRequest { request_id, namespace, secret, server } = request.into_inner();
+        let op = Op::RevokeGrants(RevokeGrants { namespace, secret, server });
+        self.node.propose(admitted.command(&request_id, op)).await?;
+        Ok(RevokeGrantReply {})
     }
 
     /// Like `decide`, and also tries the change's queries against their sources.
@@ -238,9 +267,7 @@ fn begin_review(
     admitted: &Admitted,
 ) -> Result<(Box<Review>, Questions, Candidates), Status> {
     let questions = Questions::of(&parsed);
-    // The review of pages has its own notes about secrets.
-    let has_review = asked.dry_run && asked.review;
-    let candidates = Candidates::of(if has_review { &[] } else { &parsed.resources });
+    let candidates = Candidates::of(&parsed.resources);
     Ok((Review::of_apply(parsed, asked, admitted)?, questions, candidates))
 }
 

@@ -14,12 +14,15 @@ use probity_proto::secret_uses::Destinations;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use probity_resources::ParsedResource;
+use probity_rpc::allow_file;
 use tonic::Status;
 
 use super::change_report::key_of;
 use crate::calendar::maintenance::windows_in;
 use crate::grpc::service::OperatorService;
+use crate::notify::endpoints::Endpoints;
 use crate::secret_uses::unusable;
+use crate::secrets::Secrets;
 
 const REVIEW_TIME_MAX: Duration = Duration::from_secs(60);
 /// How long the forecasts keep a thread before other callers get their turn.
@@ -34,6 +37,8 @@ pub(crate) struct Edit {
     pub(crate) deletes: Vec<ResourceKey>,
     /// Where each of `puts` is written, if it comes from a file.
     pub(crate) sources: Vec<ParsedResource>,
+    /// The secrets with the grants that `puts` would add. `None`: they add none.
+    pub(crate) secrets: Option<Secrets>,
 }
 
 impl OperatorService {
@@ -42,15 +47,18 @@ impl OperatorService {
         &self,
         caller: &str,
         namespace: &str,
-        Edit { puts, deletes, sources }: Edit,
+        Edit { puts, deletes, sources, secrets }: Edit,
         accepted: Vec<String>,
     ) -> Result<String, Status> {
         let places: Vec<_> = puts.iter().map(key_of).zip(sources).collect();
+        let own = &self.notifier.endpoints;
+        let endpoints = own.with_secrets(secrets.unwrap_or_else(|| own.secrets.clone()));
         let mut notes = Vec::new();
         let compare = async {
             let forbidden;
-            (forbidden, notes) = self.find_forbidden(&puts).await;
-            self.compare(caller, self.prepare(caller, puts, deletes, forbidden).await?).await
+            (forbidden, notes) = self.find_forbidden(&endpoints.secrets, &puts).await;
+            let sides = self.prepare(caller, &endpoints, puts, deletes, forbidden).await?;
+            self.compare(caller, sides).await
         };
         let mut review = match tokio::time::timeout(REVIEW_TIME_MAX, compare).await {
             Ok(findings) => {
@@ -76,11 +84,12 @@ impl OperatorService {
     async fn prepare(
         &self,
         caller: &str,
+        endpoints: &Endpoints,
         puts: Vec<Resource>,
         deletes: Vec<ResourceKey>,
         forbidden: Vec<SecretUse>,
     ) -> Result<Box<Comparison>, Status> {
-        let (node, endpoints) = (&self.node, &self.notifier.endpoints);
+        let node = &self.node;
         let mut sides = node.query(|state, _| Box::new(Comparison::new(state, PARSERS))).await?;
         for Resource { namespace, name, spec, .. } in &puts {
             if let Some(Spec::Receiver(ReceiverSpec { receiver: Some(receiver), .. })) = spec
@@ -106,8 +115,11 @@ impl OperatorService {
     }
 
     /// Returns the uses of secrets that this coordinator's files reject, and notes about them.
-    async fn find_forbidden(&self, puts: &[Resource]) -> (Vec<SecretUse>, Vec<String>) {
-        let secrets = &self.notifier.endpoints.secrets;
+    async fn find_forbidden(
+        &self,
+        secrets: &Secrets,
+        puts: &[Resource],
+    ) -> (Vec<SecretUse>, Vec<String>) {
         let mut forbidden = Vec::new();
         let mut notes = Vec::new();
         for resource in puts {
@@ -115,7 +127,9 @@ impl OperatorService {
             for found in unusable::find(&self.node, secrets, resource).await {
                 notes.push(format!("{kind} {name}: {}.", found.message));
                 for to in found.destinations {
-                    if secrets.find_denial(&found.secret, namespace, &to).await.is_some() {
+                    let (name, standing) = (&found.secret, found.standing);
+                    let asked = allow_file::SecretUse { name, namespace, to: &to, standing };
+                    if secrets.check_use(&asked).await.is_some() {
                         let secret = found.secret.clone();
                         forbidden.push(SecretUse { namespace: namespace.clone(), secret, to });
                     }

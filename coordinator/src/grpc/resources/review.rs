@@ -41,6 +41,7 @@ use super::{fault_rights, owned_slos};
 use crate::auth::Admitted;
 use crate::calendar::maintenance;
 use crate::drafts::parse::problem_message;
+use crate::secret_uses::prospect;
 
 /// The next step of a review.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -268,7 +269,7 @@ impl Review {
             // A request that was answered before gets the same answer, whatever has changed since.
             if !self.dry_run && requests::find(state, &self.caller.name, &self.request_id).is_some()
             {
-                return Some(self.command());
+                return Some(self.command(state));
             }
             let exists = |key: &ResourceKey| {
                 state.resources.get(&resource_key(&key.kind, &key.namespace, &key.name)).is_some()
@@ -284,7 +285,7 @@ impl Review {
         // If the pieces read different revisions, a problem may not be real. A review without
         // problems needs no such check, because the state machine checks the command again.
         self.torn = refused && revision != self.revision;
-        (!refused && !self.dry_run && self.missing.is_empty()).then(|| self.command())
+        (!refused && !self.dry_run && self.missing.is_empty()).then(|| self.command(state))
     }
 
     /// Reads the state for the current stage of the review. Returns the next stage when the current
@@ -413,10 +414,11 @@ impl Review {
         over.then_some(Stage::Over)
     }
 
-    fn command(&self) -> Draft {
+    fn command(&self, state: &State) -> Draft {
         let op = ApplyResources {
             base_revision: self.revision,
             delete: self.change.deletes.clone(),
+            grants_nothing: prospect::grants_nothing(state, &self.caller),
             ..ApplyResources::default()
         };
         let more = Command { op: Some(Op::ApplyResources(op)), ..Command::default() };
@@ -454,7 +456,7 @@ impl Review {
         let all = self.change.puts.iter().zip(&self.sources).zip(&self.changes);
         let changed = all.filter(|(_, change)| change.action != "unchanged");
         let (puts, sources) = changed.map(|((new, at), _)| (new.clone(), at.clone())).unzip();
-        Some(Edit { puts, deletes: self.change.deletes.clone(), sources })
+        Some(Edit { puts, deletes: self.change.deletes.clone(), sources, secrets: None })
     }
 
     /// Builds the reply. This can take long, so do not call it on a thread that others wait for.

@@ -5,11 +5,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use probity_error::Error;
+use probity_proto::secret_uses::SecretUses;
 use probity_proto::v1::Target;
 use probity_rpc::redact::Redactor;
 
 use crate::egress::{Clients, Egress, Policy, host_of};
-use crate::notify::secret_routes::of_inventory;
 use crate::parsing::Parsing;
 use crate::secrets::Secrets;
 
@@ -83,7 +83,8 @@ impl Sources {
         url: &str,
         ca_pem: &str,
     ) -> Result<String, Error> {
-        let to = of_inventory(name, url, ca_pem).destinations(name, Some(&host_of(url)));
+        let to =
+            SecretUses::of_inventory([name], url, ca_pem).destinations(name, Some(&host_of(url)));
         let secret = self.secrets.read_for(name, &self.namespace, &to).await?;
         self.hidden.add(&secret);
         Ok(secret)

@@ -7,6 +7,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
+use probity_proto::secret_uses::SecretUses;
 use probity_proto::v1::DataSourceSpec;
 use probity_rpc::redact::Redactor;
 use prost::Message;
@@ -16,7 +17,6 @@ use super::answer::{Failure, Found};
 use super::server::{Memory, Server, name_of};
 use crate::egress::Egress;
 use crate::notify::receiver_secrets::Reader;
-use crate::notify::secret_routes::of_data_source;
 use crate::secrets::Secrets;
 
 /// How long a source is used before its secrets are read again.
@@ -172,7 +172,7 @@ impl Client {
     ) -> Result<Arc<Server>, String> {
         let hidden = Redactor::default();
         let Shared { secrets, egress, memory, .. } = &*self.0;
-        let uses = of_data_source(source);
+        let uses = SecretUses::of_data_source(source);
         let reader = Reader { secrets, egress, namespace, hidden: &hidden, uses: &uses };
         let server = Server::open(&reader, source, memory, Purpose::Present.per_server_max()).await;
         server

@@ -22,8 +22,7 @@ use crate::egress::{attempt, cause, encode, host_of, read_limited, request_error
 use crate::notify::http_endpoint::{HttpEndpoint, asked_pause};
 use crate::notify::mail_token::{TokenRequest, Tokens};
 use crate::notify::receiver_secrets::Reader;
-use crate::notify::receivers::{HttpAddress, Url};
-use crate::notify::secret_routes::address_of;
+use crate::notify::receivers::{HttpAddress, Key, Url};
 
 /// Limit for one unpacked answer: about a million samples. A range with more is read in parts.
 const ANSWER_BYTES_MAX: usize = 32 << 20;
@@ -85,6 +84,16 @@ struct Request {
 
 fn form<'a>(fields: impl Iterator<Item = (&'a str, &'a str)>) -> String {
     fields.map(|(name, value)| format!("&{}={}", encode(name), encode(value))).collect()
+}
+
+/// Where the queries of a data source go.
+fn address_of(source: &DataSourceSpec) -> HttpAddress<'_> {
+    let url = Url::Open(format!("{}/api/v1/", source.url.trim_end_matches('/')));
+    HttpAddress {
+        key: Key::of(source.auth.as_ref()),
+        tls: source.tls.as_ref(),
+        ..HttpAddress::new(url, source.proxy.as_ref())
+    }
 }
 
 async fn login(

@@ -24,7 +24,6 @@ pub(crate) use delivery::{Delivery, key};
 pub(super) use digest::{Notification, Part, fitting_parts};
 pub(super) use email::{is_final_in_smtp, mailbox};
 pub(crate) use kind::*;
-pub(crate) use pagerduty::api_address as pagerduty_api_address;
 
 /// Returns the behaviour of a receiver.
 pub(crate) fn kind(receiver: &Receiver) -> &dyn Kind {

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use http::HeaderMap;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use probity_proto::secret_uses::OPSGENIE_URL;
 use probity_proto::text::{printable, shorten};
 use probity_proto::v1::{OpsgenieReceiver, ReceiverEventKind};
 use probity_server::web::bearer;
@@ -21,7 +22,6 @@ use crate::egress::encode;
 use crate::notify::failure::Failure;
 
 /// The API of the US region.
-const API_URL: &str = "https://api.opsgenie.com";
 const CREATE_PATH: &str = "/v2/alerts";
 const ALIAS_MAX: usize = 512;
 const MESSAGE_MAX: usize = 130;
@@ -37,7 +37,7 @@ const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-');
 
 impl Kind for OpsgenieReceiver {
     fn addresses(&self) -> Vec<Address<'_>> {
-        let url = Url::Open(if self.url.is_empty() { API_URL } else { &self.url }.to_owned());
+        let url = Url::Open(if self.url.is_empty() { OPSGENIE_URL } else { &self.url }.to_owned());
         let key = Key::Header { prefix: "GenieKey ", secret: &self.api_key_secret_ref };
         vec![Address::Http(HttpAddress { key, ..HttpAddress::new(url, self.proxy.as_ref()) })]
     }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use data_encoding::HEXLOWER;
 use http::HeaderMap;
 use probity_coordinator_api::rfc3339;
+use probity_proto::secret_uses::{PAGERDUTY_URL, pagerduty_api_url};
 use probity_proto::severity;
 use probity_proto::text::shorten;
 use probity_proto::v1::{PagerDutyReceiver, ReceiverEventKind};
@@ -15,11 +16,10 @@ use super::delivery::{Delivery, Event};
 use super::inbound::are_equal;
 use super::kind::*;
 use super::texts::Texts;
-use crate::egress::{encode, host_of};
+use crate::egress::encode;
 use crate::notify::failure::Failure;
 
 /// The Events API of the US region.
-const EVENTS_URL: &str = "https://events.pagerduty.com/v2/enqueue";
 const SUMMARY_MAX: usize = 1_024;
 const KEY_MAX: usize = 255;
 /// Length limit for each value in the details of an event. PagerDuty accepts events of up to 512
@@ -28,7 +28,7 @@ const DETAIL_MAX: usize = 8_000;
 
 impl Kind for PagerDutyReceiver {
     fn addresses(&self) -> Vec<Address<'_>> {
-        let url = Url::Open(if self.url.is_empty() { EVENTS_URL } else { &self.url }.to_owned());
+        let url = Url::Open(if self.url.is_empty() { PAGERDUTY_URL } else { &self.url }.to_owned());
         let key = Key::Field { name: "routing_key", secret: &self.routing_key_secret_ref };
         vec![Address::Http(HttpAddress { key, ..HttpAddress::new(url, self.proxy.as_ref()) })]
     }
@@ -105,12 +105,8 @@ fn alerts_of<'a>(receiver: &'a PagerDutyReceiver, incident: &str) -> About<'a> {
 }
 
 /// The address of a path in the REST API.
-pub(crate) fn api_address<'a>(receiver: &'a PagerDutyReceiver, path: &str) -> HttpAddress<'a> {
-    let base = match receiver.api_url.trim_end_matches('/') {
-        "" if host_of(&receiver.url) == "events.eu.pagerduty.com" => "https://api.eu.pagerduty.com",
-        "" => "https://api.pagerduty.com",
-        own => own,
-    };
+fn api_address<'a>(receiver: &'a PagerDutyReceiver, path: &str) -> HttpAddress<'a> {
+    let base = pagerduty_api_url(receiver);
     let url = Url::Open(format!("{base}{path}"));
     let key = Key::Header { prefix: "Token token=", secret: &receiver.api_key_secret_ref };
     HttpAddress { key, ..HttpAddress::new(url, receiver.proxy.as_ref()) }

@@ -64,10 +64,6 @@ pub struct Status {
     /// Sentences about stored resources that differ from the files of `up`, or have left them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub differing_files: Vec<String>,
-    /// Warnings about resources that send a secret by a route that its `.allow` file does not
-    /// limit, with the lines to add. Only the files of the responding member count.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub secret_warnings: Vec<String>,
     /// Sentences about at most 20 checks that are degraded or recovering, or that fail in a zone
     /// that does not count. They are not problems of the cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

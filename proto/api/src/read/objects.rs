@@ -145,10 +145,6 @@ impl Metadata {
     }
 }
 
-/// The annotation by which a Kubernetes operator knows its resources: `OPERATOR/NAMESPACE/NAME`.
-/// A label would also reach their alerts.
-pub const OWNER: &str = "probity.dev/owner";
-
 /// Where a resource comes from, and so where people change it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ResourceOrigin {
@@ -163,7 +159,7 @@ pub enum ResourceOrigin {
 impl Metadata {
     /// Where the resource comes from.
     pub fn origin(&self) -> ResourceOrigin {
-        let owner = self.annotations.as_ref().and_then(|all| all[OWNER].as_str());
+        let owner = self.annotations.as_ref().and_then(|all| all[crate::OWNER].as_str());
         let own_name = format!("/{}/{}", self.namespace, self.name);
         match owner {
             Some(owner) if owner.ends_with(&own_name) => ResourceOrigin::Kubernetes,

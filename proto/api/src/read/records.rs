@@ -1,5 +1,5 @@
 //! The records of what happened, and of who has access: events, audit records, annotations, tokens
-//! and revocations.
+//! grants and revocations.
 
 use jiff::Timestamp;
 use schemars::JsonSchema;
@@ -144,6 +144,26 @@ words! {
         /// To act with all rights of its roles.
         Login = "login",
     }
+}
+
+/// A route by which a namespace may send a secret.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+pub struct SecretGrant {
+    /// The name of the secret.
+    pub secret: String,
+    /// `HOST:PORT`; `secret=NAME` for the URL in a secret; `discovered=ID` for the targets of a
+    /// discovery; `unnamed=ID` for a program or a captured host. Absent if the secret is not sent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub server: Option<String>,
+    /// The settings of the route, as in a `#!route` line.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub settings: Vec<String>,
+    /// When the grant was made.
+    #[serde(with = "Time")]
+    pub at: Timestamp,
+    /// The user who made it. Absent if the upgrade to 0.8.0 has made it for a stored resource.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub actor: Option<String>,
 }
 
 /// The revocation of certificates.

@@ -8,10 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use probity_proto::secret_refs::{self, is_credential, is_credential_name};
-use probity_proto::secret_uses::SecretUses;
+use probity_proto::secret_uses::{SecretUses, Standing};
 use probity_proto::v1::CheckSpec;
 use probity_resources::url_keys;
-use probity_rpc::allow_file::AllowFile;
+use probity_rpc::allow_file::{AllowFile, SecretUse};
 use serde_json::{Value, json};
 
 /// The texts of secrets, by name.
@@ -80,8 +80,13 @@ impl<'a> Credentials<'a> {
             let to = uses.destinations(&name, Some(&host));
             let file = format!("{name}.allow");
             let permits = |text: String| {
-                AllowFile::parse(&text)
-                    .is_ok_and(|old| namespaces.iter().all(|n| old.check(&name, n, &to).is_ok()))
+                let Ok(old) = AllowFile::parse(&text).and_then(AllowFile::for_new_uses) else {
+                    return false;
+                };
+                namespaces.iter().all(|namespace| {
+                    let standing = Standing::Given;
+                    old.check(&SecretUse { name: &name, namespace, to: &to, standing }).is_ok()
+                })
             };
             if !std::fs::read_to_string(self.dir.join(&file)).ok().is_none_or(permits) {
                 self.rejected.insert(name);

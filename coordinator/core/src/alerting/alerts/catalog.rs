@@ -172,6 +172,7 @@ pub fn names_of_warning(kind: WarningKind) -> (&'static str, &'static str) {
         WarningKind::DiskSpaceLow => ("disk-space-low", "ProbityDiskSpaceLow"),
         WarningKind::SharedNode => ("shared-node", "ProbitySharedNode"),
         WarningKind::OperatorDown => ("operator-down", "ProbityOperatorDown"),
+        WarningKind::AllowFileInvalid => ("allow-file-invalid", "ProbityAllowFileInvalid"),
         WarningKind::StateLost => ("state-lost", "ProbityStateLost"),
         WarningKind::StoreDeleted => ("store-deleted", "ProbityStoreDeleted"),
     }

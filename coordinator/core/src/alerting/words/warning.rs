@@ -43,6 +43,7 @@ pub fn problem(member: &str, warning: &MemberWarning, zone: LocalTime<'_>) -> St
         WarningKind::OperatorDown => {
             "the operator is not ready, so changes in Kubernetes are not applied".to_owned()
         }
+        WarningKind::AllowFileInvalid => format!("new uses of a secret are blocked: {detail}"),
         WarningKind::StateLost => "all coordinators have lost their volumes: history, budgets, \
              silences, revocations, and resources that are not objects of Kubernetes are gone"
             .to_owned(),
@@ -96,6 +97,10 @@ pub fn advice(member: &str, warning: &MemberWarning) -> String {
             "follow \"Spread the pods\" in docs/start/kubernetes.md".to_owned()
         }
         WarningKind::OperatorDown => format!("see `{}`, and the log of its pod", warning.detail),
+        WarningKind::AllowFileInvalid => {
+            "correct that file before its host restarts, which blocks the present uses too"
+                .to_owned()
+        }
         WarningKind::StateLost => {
             format!("restore a backup, or accept the loss with `{}`", warning.detail)
         }

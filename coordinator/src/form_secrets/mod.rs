@@ -3,6 +3,8 @@
 //! A secret never enters the log (rule R11). So only a lone `up` can store one, in a new file of
 //! its own `secretsDir`. For any other host, a form says which files to create there.
 
+pub(crate) mod unused;
+
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
@@ -18,19 +20,21 @@ use tonic::{Code, Status};
 
 use crate::config::CoordinatorConfig;
 
-/// The start of the names that [`new_name`] gives. 16 hexadecimal digits follow.
+/// The start of the names that [`new_name`] gives.
 const PREFIX: &str = "form-";
+/// The number of hexadecimal digits that follow.
+const DIGITS: usize = 16;
 
 /// A random name for a secret. With a name of the caller's choice, a form could fill in a secret
 /// that others refer to.
 pub(crate) fn new_name() -> String {
-    format!("{PREFIX}{:016x}", rand::random::<u64>())
+    format!("{PREFIX}{:0DIGITS$x}", rand::random::<u64>())
 }
 
 /// Whether [`new_name`] has given this name.
 pub(crate) fn is_own_name(name: &str) -> bool {
     let digits = name.strip_prefix(PREFIX).unwrap_or_default();
-    digits.len() == 16 && digits.chars().all(|digit| digit.is_ascii_hexdigit())
+    digits.len() == DIGITS && digits.chars().all(|digit| digit.is_ascii_hexdigit())
 }
 
 /// Whether a change has certainly failed. After any other error, it may still be committed.
