@@ -3,6 +3,7 @@
 pub(crate) mod browser_edits;
 pub(crate) mod change_report;
 mod changes;
+mod discovery_rights;
 mod fault_rights;
 mod file_problems;
 mod legacy_defaults;

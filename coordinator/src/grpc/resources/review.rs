@@ -37,7 +37,7 @@ use super::file_problems::problems_of_file;
 use super::paging_review::Edit;
 use super::placements::placements;
 use super::unusable_targets::UnusableTargets;
-use super::{fault_rights, owned_slos};
+use super::{discovery_rights, fault_rights, owned_slos};
 use crate::auth::Admitted;
 use crate::calendar::maintenance;
 use crate::drafts::parse::problem_message;
@@ -332,8 +332,7 @@ impl Review {
         }
     }
 
-    /// Validates each resource that the change creates or updates (a "put"), and records problems
-    /// and notes. Returns the next stage of the review, or `None` if the time slice ends first.
+    /// Records the problems and notes of each put. Returns `None` if the time slice ends first.
     fn read_puts(&mut self, state: &State, turn: &mut TimeSlice) -> Option<Stage> {
         if self.next == 0 {
             self.found.extend(owned_slos::review(state, &mut self.change));
@@ -342,6 +341,7 @@ impl Review {
         while let Some(new) = self.change.puts.get(self.next) {
             self.found.extend(admission::put_problems(state, &self.change, new));
             self.found.extend(fault_rights::of_put(state, &self.caller, new));
+            self.found.extend(discovery_rights::of_put(state, &self.caller, new));
             self.found.extend(super::takeover::problem(state, new, self.from_browser));
             self.found.extend(self.unusable.review(state, &self.change, &self.sources, self.next));
             let note = self.windows.get(&self.next).map(|if_new| {
