@@ -229,6 +229,37 @@ fn set_that_grows_back_is_no_longer_held() {
 }
 
 #[test]
+fn new_targets_of_a_held_set_are_probed_up_to_max() {
+    for (version, max, expected) in [(8, 100, 12), (8, 11, 11), (7, 100, 10)] {
+        let mut world = World::at_version(version);
+        world.put(vec![discovering("tills", max)]);
+        found(&mut world, 0..10);
+
+        found(&mut world, [0, 20, 21]);
+
+        assert_eq!(checked(&world).len(), expected, "version {version}, max {max}");
+        assert!(alert(&world).is_some());
+        found(&mut world, 0..7);
+        assert_eq!((checked(&world).len(), alert(&world)), (7, None), "7 of the accepted 10");
+    }
+}
+
+#[test]
+fn held_set_of_another_source_adds_no_target() {
+    let mut world = world();
+    found(&mut world, 0..10);
+    let mut probe = discovering("tills", 100);
+    let Some(Spec::Probe(spec)) = &mut probe.spec else { unreachable!("a probe") };
+    let source = probity_proto::v1::discovery::Source::File(Default::default());
+    spec.discovery.as_mut().expect("a discovery").source = Some(source);
+    world.put(vec![probe]);
+
+    found(&mut world, [0, 20]);
+
+    assert_eq!((checked(&world).len(), record(&world).held.len()), (10, 2));
+}
+
+#[test]
 fn returned_target_keeps_its_account() {
     let mut world = world();
     found(&mut world, 0..10);
@@ -325,8 +356,8 @@ proptest! {
     /// Takes random steps: a discovery succeeds or fails, an operator accepts a set of targets,
     /// probers report runs, a prober joins or leaves. After each step:
     ///
-    /// - The checked targets are the complete result of one discovery.
-    /// - The set of targets has shrunk by at most `SHRINK_PERCENT`, unless an operator accepted the
+    /// - The checked targets are the latest result, and those whose removal is held.
+    /// - The accepted set has shrunk by at most `SHRINK_PERCENT`, unless an operator accepted the
     ///   smaller set.
     /// - Every planned run is accounted for (`World` asserts this after each command).
     /// - An alert fires exactly while a smaller set waits to be accepted.
@@ -340,6 +371,9 @@ proptest! {
         let mut world = world();
         for (what, numbers) in steps {
             let before = checked(&world);
+            let added = discovery::of_probe(&world.state, "default", "tills")
+                .map_or(0, |r| r.added_while_held);
+            let accepted = before.len() - added as usize;
             match what {
                 0 => { discover(&mut world, vec![], "no answer"); }
                 1 => {
@@ -361,14 +395,17 @@ proptest! {
             }
             let after = checked(&world);
             if what != 1 {
-                let (old, new) = (before.len(), after.len());
+                let (old, new) = (accepted, after.len());
                 prop_assert!(new * 100 >= old * (100 - SHRINK_PERCENT), "{} -> {}", old, new);
             }
-            let is_held = discovery::shrinks_too_much(before.len(), numbers.len());
-            if what >= 5 && !is_held {
-                let wanted: Vec<String> =
+            let is_held = discovery::shrinks_too_much(accepted, numbers.len());
+            if what >= 5 {
+                let mut wanted: BTreeSet<String> =
                     numbers.iter().map(|n| format!("default/tills/t{n:03}")).collect();
-                prop_assert_eq!(&after, &wanted);
+                if is_held {
+                    wanted.extend(before);
+                }
+                prop_assert_eq!(&after, &Vec::from_iter(wanted));
             }
             let known =
                 discovery::of_probe(&world.state, "default", "tills").cloned().unwrap_or_default();

@@ -2,8 +2,8 @@
 //!
 //! The leader queries the inventory, and proposes a command only if the answer has changed. If the
 //! query fails, the probe keeps its current targets. If the query finds far fewer targets than
-//! before, or none, a person must accept the new list first. This is because Probity cannot tell an
-//! intended removal from a broken inventory.
+//! before, or none, the removals wait until a person accepts the new list. This is because Probity
+//! cannot tell an intended removal from a broken inventory. New targets are probed meanwhile.
 //!
 //! These rules run when the command is applied. So they give the same result on every member, even
 //! after a change of leader.
@@ -46,7 +46,37 @@ fn must_hold(state: &State, known: &DiscoveryRecord, op: &DiscoverTargets) -> bo
     let source = with_discovery(state, &op.namespace, &op.probe)
         .and_then(|(_, spec)| spec.discovery.as_ref()?.source.as_ref());
     let is_trusted = matches!(source, Some(Source::Kubernetes(_))) && !op.targets.is_empty();
-    !is_trusted && shrinks_too_much(known.targets.len(), op.targets.len())
+    let accepted = known.targets.len().saturating_sub(known.added_while_held as usize);
+    !is_trusted && shrinks_too_much(accepted, op.targets.len())
+}
+
+/// The targets to probe while the result `op` is held: the known ones, and the new ones up to
+/// `max`. `None` if that changes nothing.
+///
+/// The source decides which secrets a target gets, so the targets of two sources are never mixed.
+fn without_removals(
+    state: &State,
+    known: &DiscoveryRecord,
+    op: &DiscoverTargets,
+) -> Option<Vec<Target>> {
+    if !state.follows(Rule::OnlyRemovalsWait)
+        || known.source != present_source(state, &op.namespace, &op.probe)
+    {
+        return None;
+    }
+    let max = targets_max(with_discovery(state, &op.namespace, &op.probe)?.1);
+    let mut all: BTreeMap<&String, &Target> = known.targets.iter().map(|t| (&t.key, t)).collect();
+    for target in &op.targets {
+        if all.len() < max || all.contains_key(&target.key) {
+            all.insert(&target.key, target);
+        }
+    }
+    let targets: Vec<Target> = all.into_values().cloned().collect();
+    (targets != known.targets).then_some(targets)
+}
+
+fn targets_max(spec: &ProbeSpec) -> usize {
+    spec.discovery.as_ref().map_or(0, |d| d.max as usize).min(TARGETS_MAX)
 }
 
 /// Returns the probe's resource and spec if the probe has a discovery.
@@ -86,7 +116,7 @@ pub(crate) fn apply_discovery(state: &mut State, op: &DiscoverTargets) -> Result
     let source = present_source(state, &op.namespace, &op.probe);
     if must_hold(state, &record, op) {
         record.held_source = source;
-        hold(state, record, &op.targets);
+        hold(state, record, op);
     } else {
         take(state, record, op.targets.clone(), source);
     }
@@ -109,7 +139,7 @@ fn check_result(state: &State, op: &DiscoverTargets) -> Result<(), Refused> {
              spec",
         ));
     }
-    let max = spec.discovery.as_ref().map_or(0, |d| d.max as usize).min(TARGETS_MAX);
+    let max = targets_max(spec);
     let sorted = op.targets.windows(2).all(|pair| pair[0].key < pair[1].key)
         && op.targets.iter().all(|t| !t.key.is_empty());
     if op.targets.len() > max || !sorted {
@@ -132,12 +162,12 @@ fn note_failure(state: &mut State, mut record: DiscoveryRecord, error: &str) {
     store(state, record);
 }
 
-/// Sets newly discovered `targets` aside, because they are far fewer than the probe has now. The
-/// probe keeps its current targets until a person accepts the new list.
-fn hold(state: &mut State, mut record: DiscoveryRecord, targets: &[Target]) {
-    if record.held_since_us == 0 || record.held != targets {
+/// Sets a result aside, because it has far fewer targets than the probe has now. The probe loses
+/// no target until a person accepts the new list.
+fn hold(state: &mut State, mut record: DiscoveryRecord, op: &DiscoverTargets) {
+    if record.held_since_us == 0 || record.held != op.targets {
         record.held_revision += 1;
-        record.held = targets.to_vec();
+        record.held = op.targets.clone();
     }
     if record.held_since_us == 0 {
         record.held_since_us = state.now().max(1);
@@ -151,7 +181,13 @@ fn hold(state: &mut State, mut record: DiscoveryRecord, targets: &[Target]) {
         let problem = Problem::TargetsHeld(TargetsHeld { found: to as u64, kept: from as u64 });
         built_in::open(state, BuiltInAlert::TargetsHeld { namespace, probe }, problem);
     }
-    store(state, record);
+    let Some(targets) = without_removals(state, &record, op) else {
+        store(state, record);
+        return;
+    };
+    record.added_while_held += targets.len().saturating_sub(record.targets.len()) as u32;
+    let source = record.source.clone();
+    replace_targets(state, record, targets, source);
 }
 
 fn note_event(state: &mut State, record: &DiscoveryRecord, message: String) {
@@ -168,7 +204,10 @@ pub fn is_news(state: &State, op: &DiscoverTargets) -> bool {
     let held = must_hold(state, known, op);
     let source = present_source(state, &op.namespace, &op.probe);
     let other = if held {
-        known.held_since_us == 0 || known.held != op.targets || known.held_source != source
+        known.held_since_us == 0
+            || known.held != op.targets
+            || known.held_source != source
+            || without_removals(state, known, op).is_some()
     } else {
         known.held_since_us != 0 || known.targets != op.targets || known.source != source
     };
@@ -214,23 +253,33 @@ pub(crate) fn accept(
     Ok(())
 }
 
-/// Replaces the probe's discovered targets with `targets`. Creates checks for the new targets, and
-/// removes the checks of the targets that are gone. If another list of targets was waiting for
-/// approval, discards that list.
+/// Makes `targets` the accepted set. If another list of targets was waiting for approval, discards
+/// that list.
 fn take(state: &mut State, mut record: DiscoveryRecord, targets: Vec<Target>, source: String) {
+    record.held.clear();
+    record.held_source.clear();
+    record.added_while_held = 0;
+    if std::mem::take(&mut record.held_since_us) != 0 {
+        let alert =
+            BuiltInAlert::TargetsHeld { namespace: &record.namespace, probe: &record.probe };
+        built_in::resolve(state, alert);
+    }
+    replace_targets(state, record, targets, source);
+}
+
+/// Replaces the probe's discovered targets with `targets`. Creates checks for the new targets, and
+/// removes the checks of the targets that are gone.
+fn replace_targets(
+    state: &mut State,
+    mut record: DiscoveryRecord,
+    targets: Vec<Target>,
+    source: String,
+) {
     let old: BTreeMap<String, Target> = std::mem::replace(&mut record.targets, targets)
         .into_iter()
         .map(|t| (t.key.clone(), t))
         .collect();
     let (namespace, probe) = (record.namespace.clone(), record.probe.clone());
-    record.held.clear();
-    record.held_source.clear();
-    if std::mem::take(&mut record.held_since_us) != 0 {
-        built_in::resolve(
-            state,
-            BuiltInAlert::TargetsHeld { namespace: &namespace, probe: &probe },
-        );
-    }
     // The source decides which secrets the checks may send to these targets.
     let has_new_source = std::mem::replace(&mut record.source, source) != record.source;
     let changed: Vec<Target> =

@@ -89,6 +89,8 @@ rules! {
     NameEndsTokens = 8;
     /// A discovery that skips a target joins the ticket for blind checks.
     SkippedTargets = 8;
+    /// The new targets of a held discovery are probed, and only its removals wait.
+    OnlyRemovalsWait = 8;
     /// A page that a receiver does not get fires an alert for the other receivers.
     LostPages = 8;
     /// A drill expects a probe with `reuse` to look up its target again if it uses TLS.

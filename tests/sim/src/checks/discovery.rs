@@ -1,8 +1,8 @@
 //! Checks discovered targets, using only the committed log.
 //!
 //! A probe may switch to a new set of targets in only two cases. Either discovery found the set and
-//! it is not much smaller than the present set, or an operator accepted the set. A failed
-//! discovery changes nothing.
+//! it is not much smaller than the accepted set, or an operator accepted the set. A much smaller
+//! set adds its new targets, and removes none. A failed discovery changes nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -35,6 +35,33 @@ pub(crate) struct Discovered {
 
 fn keys(targets: &[Target]) -> Keys {
     targets.iter().map(|t| t.key.clone()).collect()
+}
+
+/// The targets of a probe, and the size of the set that was last accepted.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Probed {
+    keys: Keys,
+    accepted: usize,
+}
+
+impl Probed {
+    fn of(record: &DiscoveryRecord) -> Probed {
+        let accepted = record.targets.len().saturating_sub(record.added_while_held as usize);
+        Probed { keys: keys(&record.targets), accepted }
+    }
+
+    fn accept(found: &[String]) -> Probed {
+        Probed { keys: found.to_vec(), accepted: found.len() }
+    }
+
+    fn after(&self, found: &[String]) -> Probed {
+        // At most three in ten targets may disappear at once.
+        if found.len() * 10 >= self.accepted * 7 {
+            return Probed::accept(found);
+        }
+        let both: BTreeSet<&String> = self.keys.iter().chain(found).collect();
+        Probed { keys: both.into_iter().cloned().collect(), accepted: self.accepted }
+    }
 }
 
 impl Discovered {
@@ -77,17 +104,22 @@ impl Discovered {
             self.counts.add_n("target came back", back as u64);
             self.known.extend(is.iter().cloned());
         }
+        // A record has a source from command version 8 on.
+        let must_add = !before.source.is_empty() && after.held_source == after.source;
+        if must_add
+            && after.held_revision > before.held_revision
+            && let Some(target) = after.held.iter().find(|target| !is.contains(&target.key))
+        {
+            return Some(format!("the held target {} is not probed at index {to}", target.key));
+        }
+        let (was, is) = (Probed::of(before), Probed::of(after));
         let mut possible = BTreeSet::from([was.clone()]);
         for step in self.steps.range(from + 1..=to).map(|(_, step)| step) {
-            match step {
-                Step::Found(found) => {
-                    // At most three in ten targets may disappear at once.
-                    if possible.iter().any(|set| found.len() * 10 >= set.len() * 7) {
-                        possible.insert(found.clone());
-                    }
-                }
-                Step::Accepted => possible.extend(self.found_sets.iter().cloned()),
-            }
+            let next: Vec<Probed> = match step {
+                Step::Found(found) => possible.iter().map(|probed| probed.after(found)).collect(),
+                Step::Accepted => self.found_sets.iter().map(|set| Probed::accept(set)).collect(),
+            };
+            possible.extend(next);
         }
         (!possible.contains(&is)).then(|| {
             format!(
