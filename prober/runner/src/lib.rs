@@ -23,6 +23,7 @@ mod own;
 mod pool;
 mod process;
 mod queue;
+mod separation;
 mod server;
 #[cfg_attr(target_os = "linux", path = "linux.rs")]
 #[cfg_attr(not(target_os = "linux"), path = "portable.rs")]

@@ -49,6 +49,11 @@ impl Pool {
         Ok(pool)
     }
 
+    /// Whether the host allows cells to have namespaces.
+    pub(crate) fn can_isolate(&self) -> bool {
+        self.obstacle.is_none()
+    }
+
     pub(crate) fn isolation(&self) -> String {
         let mut text = match &self.obstacle {
             None => "namespaces".to_owned(),

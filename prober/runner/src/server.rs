@@ -4,6 +4,7 @@ use std::fs::{self, Permissions};
 use std::io;
 use std::os::unix::fs::{FileTypeExt, PermissionsExt};
 use std::path::{Path, PathBuf};
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -21,6 +22,7 @@ use crate::job::{Job, Task};
 use crate::messages::{Miss, Offers, Order};
 use crate::pool::{Cell, Pool};
 use crate::queue::{Queue, Ticket};
+use crate::separation::{Occupant, Permit, Separation};
 use crate::wire::{self, Request};
 use crate::{offers, system, text};
 
@@ -28,6 +30,8 @@ const CONNECTIONS_MAX: usize = 4096;
 const TALK_TIME_MAX: Duration = Duration::from_secs(10);
 const OFFERS_AGE_MAX: Duration = Duration::from_secs(10);
 const REFUSAL_BYTES_MAX: usize = 2048;
+const NOT_ISOLATED: &str = "the runner cannot isolate runs, so this one waited for another \
+    namespace: allow user namespaces on its host, or give each team its own runner";
 
 /// A runner that listens on its socket.
 pub struct Runner {
@@ -41,6 +45,7 @@ struct Shared {
     pool: Pool,
     commands: Queue,
     journeys: Queue,
+    separation: Separation,
     offers: Mutex<Option<(Instant, Offers)>>,
 }
 
@@ -73,6 +78,7 @@ impl Runner {
             pool: pool.context("cannot start a process for runs")?,
             commands: Queue::new(config.limits.commands),
             journeys: Queue::new(config.limits.journeys),
+            separation: Separation::new(),
             config: Arc::new(config),
             offers: Mutex::default(),
         };
@@ -146,7 +152,7 @@ impl Shared {
             Request::Offers => wire::json_frame(&self.offers().await?)?,
             Request::Run(order) | Request::RunChosen(order) => {
                 match self.start(&order, &mut client).await {
-                    Ok((job, cell, _ticket)) => {
+                    Ok((job, cell, _ticket, _permit)) => {
                         drop(client);
                         if let Err(error) = self.pool.take_back(cell, &job).await {
                             tracing::warn!(%error, "lost the process that watches a run");
@@ -172,7 +178,7 @@ impl Shared {
         &self,
         order: &Order,
         client: &mut UnixStream,
-    ) -> Result<(Job, Cell, Ticket<'_>), Miss> {
+    ) -> Result<(Job, Cell, Ticket<'_>, Option<Permit<'_>>), Miss> {
         let job = admit(&self.config, order, self.is_own)?;
         let (queue, kind) = match job.task {
             Task::Command { .. } => (&self.commands, "commands"),
@@ -185,14 +191,27 @@ impl Shared {
             ))
         };
         let ticket = queue.join(&order.check, order.is_extra).ok_or_else(busy)?;
+        let mut time_up = pin!(sleep(Duration::from_micros(order.wait_us_max)));
         tokio::select! {
             biased;
             _ = client.read_u8() => return Err(busy()),
             () = ticket.wait_for_turn() => {}
-            () = sleep(Duration::from_micros(order.wait_us_max)) => return Err(busy()),
+            () = &mut time_up => return Err(busy()),
         }
+        let permit = if self.pool.can_isolate() {
+            None
+        } else {
+            let has_secrets = !job.secrets.is_empty();
+            let occupant = Occupant { namespace: order.namespace.clone(), has_secrets };
+            tokio::select! {
+                biased;
+                _ = client.read_u8() => return Err(Miss::Busy(NOT_ISOLATED.to_owned())),
+                permit = self.separation.enter(occupant) => Some(permit),
+                () = &mut time_up => return Err(Miss::Busy(NOT_ISOLATED.to_owned())),
+            }
+        };
         match self.pool.hand_over(&job, client).await {
-            Ok(cell) => Ok((job, cell, ticket)),
+            Ok(cell) => Ok((job, cell, ticket, permit)),
             Err(error) => Err(Miss::Broken(format!("the runner cannot start a run: {error}"))),
         }
     }
