@@ -1,4 +1,5 @@
 //! Tests `ProbityPageUndelivered`: the other receivers learn of a page that does not arrive.
+//! Also tests `ProbityPageUnrouted`, for a page that has no route.
 
 use probity_core::alerting::{AlertSource, HasSource, outbox};
 use probity_core::{COMMAND_VERSION, pair_key};
@@ -47,7 +48,7 @@ fn paging_slo(name: &str) -> Resource {
 }
 
 /// Two SLOs of the probe `web` page these receivers. `chat` has a route only for tickets.
-fn outage_at_version(version: u32, paged: &[&str]) -> World {
+fn shop_at_version(version: u32, paged: &[&str]) -> World {
     let mut world = World::at_version(version);
     world.join("p0", "eu");
     let rules = vec![paging_rule("fast", 5 * S)];
@@ -63,6 +64,11 @@ fn outage_at_version(version: u32, paged: &[&str]) -> World {
     resources.extend(RECEIVERS.map(receiver));
     world.put(resources);
     run(&mut world, 60, Reason::Good);
+    world
+}
+
+fn outage_at_version(version: u32, paged: &[&str]) -> World {
+    let mut world = shop_at_version(version, paged);
     run(&mut world, 30, Reason::ConnectRefused);
     world
 }
@@ -228,12 +234,7 @@ fn silenced_page_is_not_lost() {
     let mut world = outage(&["pager"]);
     attempt(&mut world, "pager", Response::Fails);
 
-    world.apply(Op::AddSilence(AddSilence {
-        namespace: "default".to_owned(),
-        r#match: [("rule".to_owned(), "fast".to_owned())].into(),
-        duration_us: HOUR as u64,
-        ..AddSilence::default()
-    }));
+    silence_pages(&mut world);
     run(&mut world, 130, Reason::ConnectRefused);
 
     assert_eq!(reports(&world), NO_REPORT);
@@ -253,4 +254,75 @@ fn command_version_7_reports_no_lost_page() {
 
     assert_eq!(reports(&world), NO_REPORT);
     assert!(world.state.silences.is_empty(), "0.7.0 rejects a silence with this name");
+}
+
+/// An outage in which only the route for tickets is left.
+fn unrouted_outage(version: u32) -> World {
+    let mut world = shop_at_version(version, &["pager"]);
+    world.delete("Route", "page");
+    run(&mut world, 30, Reason::ConnectRefused);
+    world
+}
+
+#[test]
+fn pages_without_a_route_cause_one_ticket_after_two_minutes() {
+    let mut world = unrouted_outage(COMMAND_VERSION);
+    run(&mut world, 89, Reason::ConnectRefused);
+    assert_eq!(reports(&world), NO_REPORT);
+
+    run(&mut world, 31, Reason::ConnectRefused);
+
+    assert_eq!(reports(&world), ["*: ticket to chat"]);
+    let texts = world.texts(open_reports(&world)[0]);
+    assert!(texts["summary"].contains("route matches 2 pages"), "{texts:?}");
+}
+
+fn silence_pages(world: &mut World) {
+    world.apply(Op::AddSilence(AddSilence {
+        namespace: "default".to_owned(),
+        r#match: [("rule".to_owned(), "fast".to_owned())].into(),
+        duration_us: HOUR as u64,
+        ..AddSilence::default()
+    }));
+}
+
+#[test]
+fn ticket_ends_when_no_unrouted_page_is_left() {
+    let endings: [fn(&mut World); 3] = [
+        |world| _ = world.put(vec![route("page", &["pager"])]),
+        |world| run(world, 600, Reason::Good),
+        silence_pages,
+    ];
+    for (number, end) in endings.into_iter().enumerate() {
+        let mut world = unrouted_outage(COMMAND_VERSION);
+        run(&mut world, 120, Reason::ConnectRefused);
+        assert_eq!(reports(&world), ["*: ticket to chat"]);
+
+        end(&mut world);
+
+        assert_eq!(reports(&world), NO_REPORT, "ending {number}");
+    }
+}
+
+#[test]
+fn route_outside_its_hours_causes_no_ticket() {
+    let mut world = unrouted_outage(COMMAND_VERSION);
+    let mut closed = route("page", &["pager"]);
+    if let Some(Spec::Route(spec)) = &mut closed.spec {
+        spec.hours = Some(Default::default());
+    }
+    world.put(vec![closed]);
+
+    run(&mut world, 120, Reason::ConnectRefused);
+
+    assert_eq!(reports(&world), NO_REPORT);
+}
+
+#[test]
+fn command_version_7_reports_no_unrouted_page() {
+    let mut world = unrouted_outage(7);
+
+    run(&mut world, 120, Reason::ConnectRefused);
+
+    assert_eq!(reports(&world), NO_REPORT);
 }

@@ -35,6 +35,7 @@ pub(crate) fn of(episode: &EpisodeRecord) -> Option<AlertTrigger> {
         | Problem::MemberSilent(_)
         | Problem::UncountedZone(_)
         | Problem::LostPages(_)
+        | Problem::UnroutedPages(_)
         | Problem::WentBack(_) => return None,
     })
 }

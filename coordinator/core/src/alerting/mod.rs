@@ -62,7 +62,8 @@ pub use outbox::{senders, stage, undelivered};
 pub use recipients::{routes, urgent};
 
 /// Runs the stages that follow the alerts. Each reads the records of those before it.
-pub(crate) fn advance(state: &mut State) {
+/// Returns the namespaces whose alerts were routed again.
+pub(crate) fn advance(state: &mut State) -> BTreeSet<String> {
     outlasting::update(state);
     let due = outages::take_due(state);
     renewals::update(state, &due);
@@ -89,6 +90,7 @@ pub(crate) fn advance(state: &mut State) {
         alerts::retention::trim(state, &outbox::with_waiting_resolves(state));
         outbox::deleted_receivers::prune(state, "");
     }
+    changed
 }
 
 /// The namespaces in which an alert, an outage, a hold or a route has changed. If a timer is due,

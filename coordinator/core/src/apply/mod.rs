@@ -15,7 +15,7 @@ use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 
 use crate::alerting;
-use crate::alerting::built_in::lost_pages;
+use crate::alerting::built_in::{lost_pages, unrouted_pages};
 use crate::alerting::conditions::{annotations, probe_alerts, slo_alerts};
 use crate::alerting::forecast::forwarding;
 use crate::alerting::incidents::news;
@@ -240,7 +240,10 @@ fn follow_up(state: &mut State, before: i64) {
 
 /// Routes the alerts that have changed, and shows the facts so far to the game days.
 fn follow_alerts(state: &mut State) {
-    alerting::advance(state);
+    let changed = alerting::advance(state);
+    if unrouted_pages::update(state, &changed) {
+        alerting::advance(state);
+    }
     gameday::advance(state);
 }
 

@@ -93,6 +93,8 @@ rules! {
     OnlyRemovalsWait = 8;
     /// A page that a receiver does not get fires an alert for the other receivers.
     LostPages = 8;
+    /// An urgent alert that no route matches opens a ticket for the routed receivers.
+    UnroutedPages = 8;
     /// A drill expects a probe with `reuse` to look up its target again if it uses TLS.
     TlsReconnects = 8;
     /// A game day starts and aborts by the most that an SLO can have spent of its budget.

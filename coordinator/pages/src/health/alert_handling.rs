@@ -29,6 +29,7 @@ pub(crate) fn subject(source: AlertSource<'_>) -> String {
         AlertSource::Prober(name) => format!("prober {}", text(name)),
         AlertSource::Fleet => "the probers".to_owned(),
         AlertSource::Member(name) => format!("coordinator {}", text(name)),
+        AlertSource::Receiver("*") => "the routes".to_owned(),
         AlertSource::Receiver(name) => format!("receiver {}", text(name)),
         AlertSource::Targets(probe) => format!("the targets of {}", text(probe)),
         AlertSource::Scenario(name) => format!("the game days of {}", text(name)),

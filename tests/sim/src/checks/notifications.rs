@@ -48,16 +48,36 @@ impl Checks {
     }
 }
 
-/// Verifies an alert about lost pages. It names only pages of other sources, goes to each other
-/// receiver but never to its own, and is neither escalated nor repeated.
+/// Whether the namespace of `ticket` has an open page without any notification.
+fn has_page_without_receiver(state: &State, ticket: &EpisodeRecord) -> bool {
+    state.episodes.iter().any(|page| {
+        page.namespace == ticket.namespace
+            && page.resolved_at_us == 0
+            && page.severity_text() == "page"
+            && state.outbox.iter().all(|row| row.episode != page.id)
+    })
+}
+
+/// Verifies an alert about lost or unrouted pages. It names only pages of other sources, goes to
+/// each other receiver but never to its own, and is neither escalated nor repeated.
 fn wrong_loss_report(state: &State, episode: &EpisodeRecord) -> Option<String> {
     let AlertSource::Receiver(failing) = episode.source() else { return None };
     let id = &episode.id;
     let problem = episode.evidence.as_ref().and_then(|evidence| evidence.problem.as_ref());
-    let Some(alert_evidence::Problem::LostPages(lost)) = problem else {
-        return Some(format!("{id} names no page"));
+    let pages = match problem {
+        Some(alert_evidence::Problem::LostPages(lost)) => &lost.episodes,
+        Some(alert_evidence::Problem::UnroutedPages(unrouted)) => {
+            if episode.severity_text() != "ticket" {
+                return Some(format!("{id} is not a ticket"));
+            }
+            if episode.resolved_at_us == 0 && !has_page_without_receiver(state, episode) {
+                return Some(format!("{id} is open, but each page has a receiver"));
+            }
+            &unrouted.episodes
+        }
+        _ => return Some(format!("{id} names no page")),
     };
-    for page in lost.episodes.iter().filter_map(|page| state.episodes.get(page)) {
+    for page in pages.iter().filter_map(|page| state.episodes.get(page)) {
         if page.severity_text() != "page" || matches!(page.source(), AlertSource::Receiver(_)) {
             return Some(format!("{id} reports on {}", page.id));
         }

@@ -15,6 +15,8 @@ use crate::alerting::alerts::labels::{Labels, has_all};
 pub(crate) const PROBER_NAMESPACE: &str = "default";
 /// The rule of the page that a member sends without a quorum.
 pub(crate) const NO_QUORUM_RULE: &str = "no-quorum";
+/// The source of an alert about all receivers of a namespace. No receiver can have this name.
+pub(crate) const ALL_RECEIVERS: &str = "*";
 
 /// A problem of Probity itself. Each has at most one firing alert in a namespace.
 #[derive(Debug, Clone, Copy)]
@@ -53,6 +55,8 @@ pub(crate) enum BuiltInAlert<'a> {
     ZoneNotCounted { namespace: &'a str, zone: &'a str, is_urgent: bool },
     /// A receiver has rejected a page, or has not confirmed it in time.
     PageUndelivered { namespace: &'a str, receiver: &'a str, is_urgent: bool },
+    /// No route has matched an urgent alert for some time.
+    PageUnrouted { namespace: &'a str },
 }
 
 /// What identifies a built-in alert, and how urgent it is.
@@ -115,6 +119,10 @@ impl<'a> BuiltInAlert<'a> {
             Self::PageUndelivered { namespace, receiver, is_urgent } => {
                 let names = ("undelivered", "ProbityPageUndelivered");
                 (namespace, AlertSource::Receiver(receiver), names, page_or_ticket(is_urgent))
+            }
+            Self::PageUnrouted { namespace } => {
+                let names = ("unrouted", "ProbityPageUnrouted");
+                (namespace, AlertSource::Receiver(ALL_RECEIVERS), names, TICKET)
             }
             Self::PastOutage { namespace, probe } => {
                 let source = AlertSource::Probe { probe, target: "" };
@@ -223,6 +231,7 @@ pub(crate) fn can_have(namespace: &str, wanted: &Labels) -> bool {
         BuiltInAlert::Blind { namespace },
         BuiltInAlert::ProberCopied { prober },
         BuiltInAlert::WentBack { namespace },
+        BuiltInAlert::PageUnrouted { namespace },
         BuiltInAlert::ZoneNotCounted {
             namespace,
             zone: wanted.get(zone::LABEL).map_or("", String::as_str),

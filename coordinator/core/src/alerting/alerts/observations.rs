@@ -14,8 +14,8 @@ use crate::checks::assign::SlotSpan;
 use crate::slo::bad_runs;
 use crate::state::State;
 
-/// An alert names this many of its blind checks, or of its lost pages.
-const EXAMPLES_MAX: usize = 3;
+/// An alert names this many of its blind checks, or of its lost or unrouted pages.
+pub(crate) const EXAMPLES_MAX: usize = 3;
 /// A notice names this many of the checks for which a zone does not count.
 pub(crate) const NAMED_MAX: usize = 10;
 

@@ -6,6 +6,7 @@ mod firing;
 pub(crate) mod lost_pages;
 pub mod no_quorum;
 pub(crate) mod past_tickets;
+pub(crate) mod unrouted_pages;
 pub(crate) mod warnings;
 pub(crate) mod zone_notices;
 

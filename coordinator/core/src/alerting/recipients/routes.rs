@@ -105,7 +105,8 @@ pub(crate) fn only_receiver(episode: &EpisodeRecord) -> Option<&String> {
     Some(&episode.inheritance.as_ref()?.receiver).filter(|receiver| !receiver.is_empty())
 }
 
-/// The receiver whose lost pages an episode reports.
+/// The receiver whose lost pages an episode reports. For pages without a route, that is
+/// `ALL_RECEIVERS`, which excludes no receiver from the report.
 pub(crate) fn failing_receiver(episode: &EpisodeRecord) -> Option<&str> {
     let AlertSource::Receiver(name) = episode.source() else { return None };
     Some(name)

@@ -114,33 +114,54 @@ pub(super) fn describe(
         Some(Problem::PastOutage(outage)) => past_outage(&subject, outage, now, zone),
         Some(Problem::MemberSilent(_)) => return member_silent(name, state),
         Some(Problem::LostPages(lost)) => return lost_pages(episode, lost, state),
+        Some(Problem::UnroutedPages(found)) => return unrouted_pages(episode, found, state),
         // A newer release knows more kinds of problems.
         None => format!("{} of {subject} fires", episode.rule),
     };
     Parts { present, ..Parts::default() }
 }
 
-fn lost_pages(episode: &EpisodeRecord, lost: &LostPages, state: Option<&State>) -> Parts {
-    let (namespace, receiver) = (&episode.namespace, episode.source().label().1);
+/// The headlines of the episodes `ids`, which are the first of `count`.
+fn list_pages(ids: &[String], count: u64, state: Option<&State>) -> String {
     let title = |id: &String| {
         let page = state?.episodes.get(id)?;
         let parts = at_firing(page, page.evidence.as_ref()?);
         let headline = if page.is_ongoing() { parts.present.clone() } else { parts.in_the_past() };
         Some(parts.label(&headline))
     };
-    let mut titles: Vec<String> = lost.episodes.iter().filter_map(title).collect();
-    let unnamed = lost.count.saturating_sub(titles.len() as u64);
+    let mut titles: Vec<String> = ids.iter().filter_map(title).collect();
+    let unnamed = count.saturating_sub(titles.len() as u64);
     titles.dedup();
     if unnamed > 0 && !titles.is_empty() {
         titles.push(format!("and {unnamed} more"));
     }
+    titles.join("; ")
+}
+
+fn unrouted_pages(episode: &EpisodeRecord, found: &UnroutedPages, state: Option<&State>) -> Parts {
+    let (namespace, count) = (&episode.namespace, found.count);
+    let pages = if count > 1 { format!("{count} pages") } else { "a page".to_owned() };
+    Parts {
+        present: format!("no route matches {pages}"),
+        past: format!("no route matched {pages}"),
+        extent: list_pages(&found.episodes, count, state),
+        next_step: format!(
+            "handle the alerts in `probity get alerts -n {namespace}`; then correct their labels, \
+             or the routes"
+        ),
+        ..Parts::default()
+    }
+}
+
+fn lost_pages(episode: &EpisodeRecord, lost: &LostPages, state: Option<&State>) -> Parts {
+    let (namespace, receiver) = (&episode.namespace, episode.source().label().1);
     let pages = if lost.count > 1 { format!("{} pages", lost.count) } else { "a page".to_owned() };
     let whom = if lost.is_partial { "all recipients of receiver" } else { "receiver" };
     let headline = format!("{pages} did not reach {whom} {receiver}");
     Parts {
         present: headline.clone(),
         past: headline,
-        extent: titles.join("; "),
+        extent: list_pages(&lost.episodes, lost.count, state),
         outlook: printable(&lost.error).into_owned(),
         next_step: format!(
             "handle the alerts in `probity get alerts -n {namespace}`; then repair the receiver, \
