@@ -41,8 +41,8 @@ pub use burn::{
 pub use explain::{Explain, RuleExplain, explain};
 pub use forecast::budget_gone_at_us;
 pub use recency::{LATE_US_MAX, READ_DELAY_US, delay_us};
-pub(crate) use window_start::budget_spent_for_gate;
 pub use window_start::{Spent, budget_spent_at_most};
+pub(crate) use window_start::{budget_spent_for_gate, is_budget_unknown_for_gate};
 
 pub use crate::state::slos::{
     counts_runs, find, objectives_of, of_probe, slice_us, slo_name, split_group, unit,

@@ -10,7 +10,7 @@ use probity_proto::units::HOUR_US;
 use probity_proto::v1::{CountUnit, LedgerRecord, SloSpec};
 
 use super::buckets::{self, scaled};
-use super::{budget, burn, counts_runs, overlap, unit};
+use super::{budget, burn, counts_runs, impossible, overlap, unit};
 use crate::state::{Rule, State};
 
 /// The spent share of a budget, in parts per million.
@@ -41,6 +41,18 @@ pub(crate) fn budget_spent_for_gate(state: &State, namespace: &str, name: &str) 
         return budget_spent_at_most(state, namespace, name);
     }
     Some(Spent { ppm: burn::budget_spent_ppm(state, namespace, name)?, is_estimated: false })
+}
+
+/// Whether a gate must reject an objective, because its counts are missing, stale or impossible.
+pub(crate) fn is_budget_unknown_for_gate(state: &State, namespace: &str, name: &str) -> bool {
+    if !state.follows(Rule::WorstBudget) {
+        return false;
+    }
+    let Some((record, slo)) = burn::with_ledger(state, namespace, name) else { return false };
+    budget_spent_at_most(state, namespace, name).is_none()
+        || burn::source_error(state, record, slo).is_some()
+        || impossible::of(record).is_some()
+        || burn::parts(state, record, slo).any(|(part, ..)| impossible::of(part).is_some())
 }
 
 /// The worst case of one objective, without the amount that its composite would count `twice`.

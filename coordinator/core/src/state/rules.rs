@@ -97,7 +97,8 @@ rules! {
     UnroutedPages = 8;
     /// A drill expects a probe with `reuse` to look up its target again if it uses TLS.
     TlsReconnects = 8;
-    /// A game day starts and aborts by the most that an SLO can have spent of its budget.
+    /// A game day starts and aborts by the most that an SLO can have spent of its budget. A
+    /// schedule skips it if that budget is unknown.
     WorstBudget = 8;
     /// A namespace needs a grant, or an `.allow` file, for each use of a secret.
     Grants = 8;

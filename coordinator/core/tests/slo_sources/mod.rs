@@ -5,6 +5,7 @@ mod alerts;
 mod budgets;
 mod doubts;
 mod game_days;
+mod gates;
 mod groups;
 mod objectives;
 mod unwell;

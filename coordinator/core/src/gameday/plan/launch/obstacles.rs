@@ -16,7 +16,7 @@ pub(super) fn revoked(state: &State, actor: &str, asked_at_us: i64) -> Option<La
     (revocation.at_us >= asked_at_us).then(|| attempt(LaunchOutcome::Revoked, actor))
 }
 
-/// The namespace has an open incident, or too little budget for a scheduled game day.
+/// The namespace has an open incident, or a low or unknown budget for a scheduled game day.
 pub(super) fn bad_moment(state: &State, plan: &GameDayPlan) -> Option<LaunchAttempt> {
     open_incident(state, &plan.namespace).or_else(|| low_budget(state, plan))
 }
@@ -40,9 +40,17 @@ fn low_budget(state: &State, plan: &GameDayPlan) -> Option<LaunchAttempt> {
     let slos = probes.iter().flat_map(|probe| slo::of_probe(state, &plan.namespace, probe));
     let named = watched::slos(plan);
     let slos = slos.chain(named.iter().filter_map(|name| slo::find(state, &plan.namespace, name)));
-    let left = slos.filter_map(|(slo, _)| {
-        let spent_ppm = slo::budget_spent_for_gate(state, &plan.namespace, &slo.name)?.ppm;
-        Some((1_000_000u64.saturating_sub(spent_ppm) as u32, &slo.name))
+    let names: Vec<&String> = slos.map(|(slo, _)| &slo.name).collect();
+    let is_unknown = |name: &&String| slo::is_budget_unknown_for_gate(state, &plan.namespace, name);
+    if needed_ppm > 0
+        && let Some(name) = names.iter().copied().find(is_unknown)
+    {
+        let why = format!("the budget of SLO {name} was unknown");
+        return Some(attempt(LaunchOutcome::Refused, &why));
+    }
+    let left = names.into_iter().filter_map(|name| {
+        let spent_ppm = slo::budget_spent_for_gate(state, &plan.namespace, name)?.ppm;
+        Some((1_000_000u64.saturating_sub(spent_ppm) as u32, name))
     });
     let (left_ppm, name) = left.min().filter(|(left_ppm, _)| *left_ppm < needed_ppm)?;
     Some(LaunchAttempt { left_ppm, needed_ppm, ..attempt(LaunchOutcome::BudgetLow, name) })
