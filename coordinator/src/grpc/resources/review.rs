@@ -185,9 +185,8 @@ impl Review {
         })
     }
 
-    /// Creates a `Review`, which validates the resources of a `probity apply` before they are
-    /// proposed. Creating it can be slow, so do not call this function on a thread that must stay
-    /// responsive.
+    /// Starts the review of a `probity apply`. This can be slow, so do not call it on a thread that
+    /// must stay responsive.
     pub(crate) fn of_apply(
         mut parsed: Parsed,
         asked: ApplyRequest,
@@ -388,9 +387,8 @@ impl Review {
         Some(Stage::Placements)
     }
 
-    /// Checks whether the change would break a resource that stays as it is. For example, the
-    /// change may delete a probe that an SLO still refers to. Returns the next stage of the review,
-    /// or `None` if the time slice ends first.
+    /// Checks whether the change would break a resource that stays, such as the SLO of a deleted
+    /// probe. Returns `None` if the time slice ends first.
     fn read_stays(&mut self, state: &State, turn: &mut TimeSlice) -> Option<Stage> {
         let mut after = std::mem::take(&mut self.after);
         let (change, found, silent) = (&self.change, &mut self.found, &mut self.silent);

@@ -66,9 +66,7 @@ pub(super) fn describe(
             let parts = if parts.next_step.is_empty() { show_runs(parts) } else { parts };
             return parts.in_zones(&observed);
         }
-        Some(Problem::Slow(counted)) => {
-            return show_runs(slow(&subject, counted)).in_zones(&observed);
-        }
+        Some(Problem::Slow(runs)) => return show_runs(slow(&subject, runs)).in_zones(&observed),
         Some(Problem::Certificate(c)) => return certificate(&subject, c, now, zone),
         Some(Problem::CommandWarning(runs)) => return show_runs(command_warning(&subject, runs)),
         Some(Problem::Burn(b)) => {
