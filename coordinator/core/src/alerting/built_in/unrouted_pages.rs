@@ -72,7 +72,9 @@ fn find_unrouted<'a>(state: &'a State, namespace: &str) -> Vec<&'a EpisodeRecord
 fn should_page(episode: &EpisodeRecord) -> bool {
     let is_real = episode.rehearsal.as_ref().is_none_or(|rehearsal| rehearsal.outlasted);
     let is_suppressed = episode.held || episode.is_consequence;
-    episode.is_ongoing() && episode.is_urgent() && is_real && !is_suppressed
+    // `ProbityBlind` needs no route: each receiver of the blind checks gets an alert of its own.
+    let needs_route = episode.inheritance.is_none();
+    episode.is_ongoing() && episode.is_urgent() && is_real && needs_route && !is_suppressed
 }
 
 /// A route that is outside its hours, or that only escalates, matches without a notification.
