@@ -62,9 +62,11 @@ const FAIL_ON: &str = "probe/fail-on";
 const OLD_TLS: &str = "probe/old-tls";
 /// The capability for `$(secrets.NAME)`.
 const SECRETS: &str = "probe/secrets";
+/// The capability to withhold a secret that lacks a grant.
+const GRANTS: &str = "probe/grants";
 /// Capabilities that a check may require. A probe option needs a capability here only if an older
 /// prober would silently ignore the option instead of rejecting the check.
-const NEEDED: [&str; 6] = [HTTP3, FAIL_ON, OLD_TLS, SECRETS, CHOSEN_TESTS, WARNINGS];
+const NEEDED: [&str; 7] = [HTTP3, FAIL_ON, OLD_TLS, SECRETS, GRANTS, CHOSEN_TESTS, WARNINGS];
 
 /// The capabilities that a prober must have to run a check.
 pub(crate) fn needs(spec: &CheckSpec) -> Vec<String> {
@@ -81,6 +83,7 @@ pub(crate) fn needs(spec: &CheckSpec) -> Vec<String> {
         (FAIL_ON, !spec.fail_on.is_empty()),
         (OLD_TLS, has_old_tls),
         (SECRETS, !spec.secrets.is_empty()),
+        (GRANTS, spec.secret_rights.as_ref().is_some_and(|rights| !rights.not_given.is_empty())),
         (CHOSEN_TESTS, runner::browser(spec.kind.as_ref()).is_some_and(|b| b.chooses_tests())),
     ]
     .into_iter()

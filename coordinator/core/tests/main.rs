@@ -33,6 +33,7 @@ mod gameday_habit;
 mod gameday_proof;
 mod gameday_queries;
 mod gameday_strict;
+mod grants;
 mod history;
 mod holds;
 mod incidents;

@@ -27,6 +27,7 @@ impl Driver {
         capabilities.push(probe(ProbeKind::Icmp.key(), &self.announced.ping_hint));
         capabilities.push(probe("fail-on", ""));
         capabilities.push(probe("secrets", ""));
+        capabilities.push(probe("grants", ""));
         let options = probity_proto::http_options::CAPABILITIES;
         capabilities.extend(options.map(|name| probe(name.trim_start_matches("probe/"), "")));
         capabilities.push(probe("drill", ""));

@@ -10,6 +10,7 @@ mod editing;
 mod files;
 mod first_hour;
 mod full_disk;
+mod grants;
 mod joining;
 mod login;
 mod one_command;

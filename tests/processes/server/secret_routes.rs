@@ -6,9 +6,9 @@ use super::editing::{read, run_line, start_plain};
 use super::up::Up;
 use crate::harness::wait_for;
 
-const KEY: &str = "k3y-0123456789";
+pub(super) const KEY: &str = "k3y-0123456789";
 
-fn document(kind: &str, name: &str, spec: &str) -> String {
+pub(super) fn document(kind: &str, name: &str, spec: &str) -> String {
     let version = if kind == "DataSource" { "openslo/v1" } else { "probity/v1" };
     format!("---\napiVersion: {version}\nkind: {kind}\nmetadata: {{name: {name}}}\nspec: {spec}\n")
 }
@@ -100,30 +100,26 @@ fn coordinator_sends_no_secret_by_another_route() {
 }
 
 #[test]
-fn status_prints_the_lines_that_limit_the_route_of_an_older_file() {
-    let (up, site, other) = (Up::new(), Recorder::start(), Recorder::start());
+fn hosts_without_a_route_permit_only_direct_tls() {
+    let (up, site) = (Up::new(), Recorder::start());
     let _server = start_plain(&up);
     up.write("data/secrets/api-x-key", KEY);
     up.write("data/secrets/api-x-key.allow", "hosts: [127.0.0.1]");
     up.write("api.yaml", &probe("api", &site, ""));
-    up.write("far.yaml", &probe("far", &site, &proxy(&other)));
-    run_line(&up, "apply -f api.yaml", 0);
-    run_line(&up, "apply -n shop -f far.yaml", 0);
-    wait_for("a run", || other.requests().into_iter().find(|got| got.header("x-key") == KEY));
 
-    let status = run_line(&up, "status", 0);
+    let applied = run_line(&up, "apply -f api.yaml", 0);
 
-    let warnings = Vec::from_iter(status.lines().filter(|line| line.contains("sends secret")));
-    let [warning] = warnings[..] else { panic!("{status}") };
-    assert!(warning.starts_with("warning   probe shop/far "), "{warning}");
-    let closing = &quoted(warning)[..2];
-    let direct = format!("#!route {} plaintext", site.address);
-    assert_eq!(closing, ["namespaces: [\"default\"]", &direct]);
+    let lines = quoted(applied.lines().find(|line| line.contains("#!route")).expect(&applied));
+    let plain = format!("#!route {} plaintext", site.address);
+    assert_eq!(lines, [&plain, "#!route 127.0.0.1"]);
+    wait_for("a missed run", || {
+        run_line(&up, "describe probe api", 0).contains(&plain).then_some(())
+    });
+    assert_eq!(site.requests().len(), 0);
 
-    append(&up, "data/secrets/api-x-key.allow", closing);
+    append(&up, "data/secrets/api-x-key.allow", &lines);
 
-    assert!(!run_line(&up, "apply -f api.yaml", 0).contains("may not be"));
-    assert!(run_line(&up, "apply -n shop -f far.yaml", 0).contains("may not be"));
+    wait_for("a run", || site.requests().into_iter().find(|got| got.header("x-key") == KEY));
 }
 
 #[test]

@@ -10,6 +10,7 @@ from scripting.waiting import eventually, require, require_equal, wait_for
 
 from .cluster import MEMBERS, PROBERS
 from .last_page import LastPage
+from .teams import NAMESPACES, Teams
 from .trial import Trial
 
 # Longer than the long window of the policy `quick`, so the window holds no run of the backup.
@@ -20,6 +21,8 @@ def rolling(trial: Trial) -> None:
     """Upgrades one member at a time, and the probers last."""
     cluster, workload = trial.cluster, trial.workload
     trial.prepare("under-old", "under-new")
+    teams = Teams(workload)
+    teams.add()
     cluster.lead("c1")
 
     trial.step("upgrade c2; the old leader c1 pages")
@@ -31,6 +34,7 @@ def rolling(trial: Trial) -> None:
     cluster.stop(SIGTERM, "c3")
     cluster.lead("c2")
     workload.break_targets("under-new")
+    teams.page(NAMESPACES[0])
     trial.writer.wait_for_changes()
     cluster.start(trial.old, "c3")
     cluster.wait_until_healthy()
@@ -71,8 +75,14 @@ def rolling(trial: Trial) -> None:
     trial.wait_for_new_version()
     workload.repair_targets("under-old")
     workload.pass_game_day()
+    teams.page(NAMESPACES[1])
     trial.check()
+    upgrade_probers(trial, teams)
+    trial.finish()
 
+
+def upgrade_probers(trial: Trial, teams: Teams) -> None:
+    cluster = trial.cluster
     trial.step("upgrade the probers; the old build still opens their directories")
     for prober, how in zip(PROBERS, (SIGTERM, SIGKILL), strict=True):
         for program in (trial.new, trial.old, trial.new):
@@ -80,7 +90,15 @@ def rolling(trial: Trial) -> None:
             trial.wait_for_runs()
         damaged = list(cluster.data(prober).glob("*.damaged"))
         require_equal(f"stores that {prober} set aside", damaged, [])
-    trial.finish()
+
+    trial.step("the teams keep their shared secrets, also with a typo in an .allow file")
+    teams.add_typo()
+    cluster.stop(SIGTERM, *PROBERS)
+    cluster.start(trial.new, *PROBERS)
+    teams.page(NAMESPACES[2])
+    teams.correct_typo()
+    cluster.wait_until_healthy()
+    teams.check_grants()
 
 
 def half_way_back(trial: Trial) -> None:
