@@ -163,8 +163,8 @@ fn grant_for_a_program_covers_neither_another_one_nor_an_unknown_host() {
     let mut world = World::new();
     let command = |argument: &str| {
         let secrets = [("KEY".to_owned(), "key".to_owned())].into();
-        let args = vec![argument.to_owned()];
-        probe_of("job", Kind::Command(CommandCheck { secrets, args, ..CommandCheck::default() }))
+        let address = argument.to_owned();
+        probe_of("job", Kind::Command(CommandCheck { secrets, address, ..CommandCheck::default() }))
     };
     world.put(vec![command("shop.test")]);
     assert_eq!(standing(&world, "default/job"), Given);
