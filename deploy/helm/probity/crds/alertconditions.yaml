@@ -47,7 +47,7 @@ spec:
                     nullable: true
                     type: string
                   kind:
-                    description: "Only burnrate makes a rule. Another kind gets a warning. Default: burnrate."
+                    description: "The only kind is burnrate. Default: burnrate."
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   lookbackWindow:
@@ -55,7 +55,7 @@ spec:
                     nullable: true
                     type: string
                   op:
-                    description: "How the burn rate compares with threshold. lt and lte make no rule, and get a warning. Values: lte, lt, gte, gt. Default: gte."
+                    description: "How the burn rate compares with threshold. lt and lte are rejected. Values: lte, lt, gte, gt. Default: gte."
                     nullable: true
                     type: string
                   threshold:

@@ -125,6 +125,10 @@ spec:
                     description: "Let drills run the journey against the real site, up to four times for each host. Default: false."
                     nullable: true
                     type: boolean
+                  allowSkips:
+                    description: "Let a run be good although a test is skipped, or fails as test.fail expects. Default: false."
+                    nullable: true
+                    type: boolean
                   grep:
                     description: >-
                       Run only the tests whose title or tags match this regular expression, as with
@@ -286,7 +290,7 @@ spec:
                         type: integer
                     x-kubernetes-preserve-unknown-fields: true
                   expect:
-                    description: Requirements for a good response.
+                    description: "Requirements for a good response. Without any, the answer must have a record of the queried type; answer: {minCount: 0} allows an empty answer."
                     nullable: true
                     properties:
                       additional:

@@ -62,6 +62,13 @@ spec:
                             description: The query. Exactly one of query, promql. Required.
                             nullable: true
                             properties:
+                              errorLabels:
+                                description: "For good, bad and raw: the labels that the metric has only on errors. The query may select them, and error_type, although no series has them yet. Items: 1 to 8."
+                                items:
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                nullable: true
+                                x-kubernetes-preserve-unknown-fields: true
                               promql:
                                 description: Another name for query.
                                 nullable: true
@@ -118,6 +125,13 @@ spec:
                               promql, probe. Required.
                             nullable: true
                             properties:
+                              errorLabels:
+                                description: "For good, bad and raw: the labels that the metric has only on errors. The query may select them, and error_type, although no series has them yet. Items: 1 to 8."
+                                items:
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                nullable: true
+                                x-kubernetes-preserve-unknown-fields: true
                               maxDuration:
                                 description: A run that takes longer does not count as good.
                                 nullable: true
@@ -180,6 +194,13 @@ spec:
                             description: The query. Exactly one of query, promql. Required.
                             nullable: true
                             properties:
+                              errorLabels:
+                                description: "For good, bad and raw: the labels that the metric has only on errors. The query may select them, and error_type, although no series has them yet. Items: 1 to 8."
+                                items:
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                nullable: true
+                                x-kubernetes-preserve-unknown-fields: true
                               promql:
                                 description: Another name for query.
                                 nullable: true
@@ -234,6 +255,13 @@ spec:
                             description: The query, or the probe. Exactly one of query, promql, probe. Required.
                             nullable: true
                             properties:
+                              errorLabels:
+                                description: "For good, bad and raw: the labels that the metric has only on errors. The query may select them, and error_type, although no series has them yet. Items: 1 to 8."
+                                items:
+                                  nullable: true
+                                  x-kubernetes-preserve-unknown-fields: true
+                                nullable: true
+                                x-kubernetes-preserve-unknown-fields: true
                               probe:
                                 description: Name of the probe; the same as for good.
                                 nullable: true
@@ -294,6 +322,13 @@ spec:
                         description: The query. Exactly one of query, promql. Required.
                         nullable: true
                         properties:
+                          errorLabels:
+                            description: "For good, bad and raw: the labels that the metric has only on errors. The query may select them, and error_type, although no series has them yet. Items: 1 to 8."
+                            items:
+                              nullable: true
+                              x-kubernetes-preserve-unknown-fields: true
+                            nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
                           promql:
                             description: Another name for query.
                             nullable: true

@@ -142,7 +142,7 @@ spec:
                                         nullable: true
                                         type: string
                                       kind:
-                                        description: "Only burnrate makes a rule. Another kind gets a warning. Default: burnrate."
+                                        description: "The only kind is burnrate. Default: burnrate."
                                         nullable: true
                                         x-kubernetes-preserve-unknown-fields: true
                                       lookbackWindow:
@@ -150,7 +150,7 @@ spec:
                                         nullable: true
                                         type: string
                                       op:
-                                        description: "How the burn rate compares with threshold. lt and lte make no rule, and get a warning. Values: lte, lt, gte, gt. Default: gte."
+                                        description: "How the burn rate compares with threshold. lt and lte are rejected. Values: lte, lt, gte, gt. Default: gte."
                                         nullable: true
                                         type: string
                                       threshold:
@@ -277,6 +277,13 @@ spec:
                                     description: The query. Exactly one of query, promql. Required.
                                     nullable: true
                                     properties:
+                                      errorLabels:
+                                        description: "For good, bad and raw: the labels that the metric has only on errors. The query may select them, and error_type, although no series has them yet. Items: 1 to 8."
+                                        items:
+                                          nullable: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
                                       promql:
                                         description: Another name for query.
                                         nullable: true
@@ -333,6 +340,13 @@ spec:
                                       promql, probe. Required.
                                     nullable: true
                                     properties:
+                                      errorLabels:
+                                        description: "For good, bad and raw: the labels that the metric has only on errors. The query may select them, and error_type, although no series has them yet. Items: 1 to 8."
+                                        items:
+                                          nullable: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
                                       maxDuration:
                                         description: A run that takes longer does not count as good.
                                         nullable: true
@@ -395,6 +409,13 @@ spec:
                                     description: The query. Exactly one of query, promql. Required.
                                     nullable: true
                                     properties:
+                                      errorLabels:
+                                        description: "For good, bad and raw: the labels that the metric has only on errors. The query may select them, and error_type, although no series has them yet. Items: 1 to 8."
+                                        items:
+                                          nullable: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
                                       promql:
                                         description: Another name for query.
                                         nullable: true
@@ -449,6 +470,13 @@ spec:
                                     description: The query, or the probe. Exactly one of query, promql, probe. Required.
                                     nullable: true
                                     properties:
+                                      errorLabels:
+                                        description: "For good, bad and raw: the labels that the metric has only on errors. The query may select them, and error_type, although no series has them yet. Items: 1 to 8."
+                                        items:
+                                          nullable: true
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        nullable: true
+                                        x-kubernetes-preserve-unknown-fields: true
                                       probe:
                                         description: Name of the probe; the same as for good.
                                         nullable: true
@@ -509,6 +537,13 @@ spec:
                                 description: The query. Exactly one of query, promql. Required.
                                 nullable: true
                                 properties:
+                                  errorLabels:
+                                    description: "For good, bad and raw: the labels that the metric has only on errors. The query may select them, and error_type, although no series has them yet. Items: 1 to 8."
+                                    items:
+                                      nullable: true
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    nullable: true
+                                    x-kubernetes-preserve-unknown-fields: true
                                   promql:
                                     description: Another name for query.
                                     nullable: true
@@ -611,6 +646,13 @@ spec:
                                           description: The query. Exactly one of query, promql. Required.
                                           nullable: true
                                           properties:
+                                            errorLabels:
+                                              description: "For good, bad and raw: the labels that the metric has only on errors. The query may select them, and error_type, although no series has them yet. Items: 1 to 8."
+                                              items:
+                                                nullable: true
+                                                x-kubernetes-preserve-unknown-fields: true
+                                              nullable: true
+                                              x-kubernetes-preserve-unknown-fields: true
                                             promql:
                                               description: Another name for query.
                                               nullable: true
@@ -667,6 +709,13 @@ spec:
                                             promql, probe. Required.
                                           nullable: true
                                           properties:
+                                            errorLabels:
+                                              description: "For good, bad and raw: the labels that the metric has only on errors. The query may select them, and error_type, although no series has them yet. Items: 1 to 8."
+                                              items:
+                                                nullable: true
+                                                x-kubernetes-preserve-unknown-fields: true
+                                              nullable: true
+                                              x-kubernetes-preserve-unknown-fields: true
                                             maxDuration:
                                               description: A run that takes longer does not count as good.
                                               nullable: true
@@ -729,6 +778,13 @@ spec:
                                           description: The query. Exactly one of query, promql. Required.
                                           nullable: true
                                           properties:
+                                            errorLabels:
+                                              description: "For good, bad and raw: the labels that the metric has only on errors. The query may select them, and error_type, although no series has them yet. Items: 1 to 8."
+                                              items:
+                                                nullable: true
+                                                x-kubernetes-preserve-unknown-fields: true
+                                              nullable: true
+                                              x-kubernetes-preserve-unknown-fields: true
                                             promql:
                                               description: Another name for query.
                                               nullable: true
@@ -783,6 +839,13 @@ spec:
                                           description: The query, or the probe. Exactly one of query, promql, probe. Required.
                                           nullable: true
                                           properties:
+                                            errorLabels:
+                                              description: "For good, bad and raw: the labels that the metric has only on errors. The query may select them, and error_type, although no series has them yet. Items: 1 to 8."
+                                              items:
+                                                nullable: true
+                                                x-kubernetes-preserve-unknown-fields: true
+                                              nullable: true
+                                              x-kubernetes-preserve-unknown-fields: true
                                             probe:
                                               description: Name of the probe; the same as for good.
                                               nullable: true
@@ -843,6 +906,13 @@ spec:
                                       description: The query. Exactly one of query, promql. Required.
                                       nullable: true
                                       properties:
+                                        errorLabels:
+                                          description: "For good, bad and raw: the labels that the metric has only on errors. The query may select them, and error_type, although no series has them yet. Items: 1 to 8."
+                                          items:
+                                            nullable: true
+                                            x-kubernetes-preserve-unknown-fields: true
+                                          nullable: true
+                                          x-kubernetes-preserve-unknown-fields: true
                                         promql:
                                           description: Another name for query.
                                           nullable: true
