@@ -34,7 +34,7 @@ pub(crate) fn short_window(slo: &Slo) -> String {
 
 /// The remaining budget: `13m23s (31%)`, `at least 13m23s (31%)` or `unknown`.
 pub(crate) fn left(Slo { budget, unit, .. }: &Slo) -> String {
-    let bound = probity_api::at_least(budget.estimated);
+    let bound = probity_api::AtLeast(budget.estimated);
     match budget.unknown {
         true => "unknown".to_owned(),
         false if *unit == SloUnit::Composite => format!("{bound}{}", percent(budget.left_ppm)),

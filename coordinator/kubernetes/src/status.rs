@@ -72,7 +72,7 @@ pub(crate) fn update(
                 new.target = Some(shorten(&probe.target));
             }
             Health::Slo { left, is_estimated } => {
-                let bound = probity_api::at_least(*is_estimated);
+                let bound = probity_api::AtLeast(*is_estimated);
                 new.budget_left = left.map(|l| format!("{bound}{}%", (l * 100.0).floor()))
             }
             Health::None => {}

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use probity_api::{
-    Answer, BudgetPart, BudgetPartKind, BudgetUse, List, Object, Slo, SloUnit, at_least,
+    Answer, AtLeast, BudgetPart, BudgetPartKind, BudgetUse, List, Object, Slo, SloUnit,
 };
 use probity_proto::percent;
 use serde_json::Value;
@@ -57,7 +57,7 @@ fn decide(answer: &Answer<List<BudgetUse>>, min_left_ppm: u32) -> Result<String,
         .min_by_key(|(_, (_, slo))| slo.budget.left_ppm)
         .ok_or("No: the SLO has no budget yet.")?;
     let is_estimated = least.budget.estimated;
-    let left = format!("{}{}", at_least(is_estimated), percent(least.budget.left_ppm));
+    let left = format!("{}{}", AtLeast(is_estimated), percent(least.budget.left_ppm));
     let min = percent(min_left_ppm);
     match least.budget.left_ppm >= i64::from(min_left_ppm) {
         true => Ok(format!("Yes: {left} of the budget of {name} is left, and {min} is required.")),
@@ -96,7 +96,7 @@ fn lines(Object { metadata, status, .. }: &Object<BudgetUse>) -> Vec<Line> {
         if slo.budget.estimated { "at most " } else { "" },
         percent::exact(slo.budget.spent_ppm),
         window(slo),
-        at_least(slo.budget.estimated),
+        AtLeast(slo.budget.estimated),
         percent::exact(u64::try_from(slo.budget.left_ppm).unwrap_or(0)),
     ))];
     let delay = slo.delay_seconds.filter(|seconds| *seconds > USUAL_DELAY_SECONDS_MAX);

@@ -167,7 +167,9 @@ fn probe_problem(probe: &Probe) -> Option<String> {
 }
 
 fn budget_state(slo: &Slo) -> String {
-    let known = if slo.budget.left_ppm > 0 { "with budget left" } else { "with no budget left" };
+    let spent =
+        if slo.budget.estimated { "maybe with no budget left" } else { "with no budget left" };
+    let known = if slo.budget.left_ppm > 0 { "with budget left" } else { spent };
     if slo.budget.unknown { "with an unknown budget" } else { known }.to_owned()
 }
 

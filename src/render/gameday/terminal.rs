@@ -79,7 +79,7 @@ fn cost_line(cost: &probity_api::PlannedCost) -> Line {
     let full = if full < 0.1 { "less than 0.1".to_owned() } else { format!("{full:.1}") };
     let (verb, but) =
         if cost.excluded { ("would cost", ", but is excluded") } else { ("costs", "") };
-    let left = format!("{}{left:.1}%", probity_api::at_least(cost.estimated));
+    let left = format!("{}{left:.1}%", probity_api::AtLeast(cost.estimated));
     format!("budget of {}: a full outage {verb} {full}%{but}; {left} is left", cost.slo).into()
 }
 

@@ -149,7 +149,7 @@ fn rest(unit: CountUnit, bad: u64) -> BudgetPart {
 fn window_start() -> BudgetPart {
     BudgetPart {
         kind: BudgetPartKind::Rest,
-        name: "failures that may have left the window".to_owned(),
+        name: "events that may have left the window".to_owned(),
         estimated: true,
         ..BudgetPart::default()
     }

@@ -13,12 +13,16 @@ use super::buckets::{self, scaled};
 use super::{budget, burn, counts_runs, impossible, overlap, unit};
 use crate::state::{Rule, State};
 
+/// A worst case that adds less than this fraction is only rounded up. With steady traffic, a bucket
+/// of an hour is less than that in a window of 28 days.
+const ROUNDING_DIVISOR: u64 = 500;
+
 /// The spent share of a budget, in parts per million.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Spent {
     /// The share, or its upper bound.
     pub ppm: u64,
-    /// Whether `ppm` includes failures that may have left the window.
+    /// Whether `ppm` is the worst case of several.
     pub is_estimated: bool,
 }
 
@@ -32,7 +36,10 @@ pub fn budget_spent_at_most(state: &State, namespace: &str, name: &str) -> Optio
         let share_ppm = worst_share(state, part, spec, twice)?;
         worst_ppm = worst_ppm.saturating_add(scaled(share_ppm, weight_milli, 1_000));
     }
-    Some(Spent { ppm: worst_ppm.max(usual_ppm), is_estimated: worst_ppm > usual_ppm })
+    Some(Spent {
+        ppm: worst_ppm.max(usual_ppm),
+        is_estimated: worst_ppm.saturating_sub(usual_ppm) > worst_ppm / ROUNDING_DIVISOR,
+    })
 }
 
 /// The spent budget by which a game day starts or aborts.
@@ -76,16 +83,15 @@ fn worst_share(state: &State, record: &LedgerRecord, slo: &SloSpec, twice: u64) 
         let left_out = first.start.max(0)..burn::rolling_hours(slo, state.now()).start;
         return share(counted.saturating_add(bad_in(left_out)));
     }
-    let has_failures = buckets::between(record, first.start, first.end, end_us).bad > 0;
-    if !has_failures || first.start == time.start {
+    let edge = buckets::between(record, first.start, first.end, end_us);
+    // Good events that have left the window would enlarge a budget of events.
+    let has_doubt = edge.bad > 0 || edge.good > 0 && unit(slo) != CountUnit::Time;
+    if !has_doubt || first.start == time.start {
         return share(counted);
     }
     let bad = bad_in(first.start..time.end).max(bad_in(first.end..time.end));
     if unit(slo) == CountUnit::Time {
         return share(bad);
-    }
-    if bad_in(first.clone()) == 0 && bad <= counted {
-        return share(counted);
     }
     let later = buckets::between(record, first.end, time.end, end_us);
     let whole = later.good.saturating_add(later.bad).saturating_add(bad_in(first));

@@ -338,6 +338,23 @@ fn worst_case_counts_an_outage_on_either_side_of_the_window_start() {
 }
 
 #[test]
+fn good_events_before_the_window_do_not_enlarge_its_budget() {
+    let mut world = world_with(spec());
+    world.pass(floor(world.time_us, HOUR) + HOUR + 7 * MINUTE - world.time_us);
+    let start_us = world.time_us - 30 * DAY;
+    let traffic = |at_us: i64| match at_us - start_us {
+        ..0 => (100_000_000, 0),
+        since_us if (DAY..DAY + 2 * MINUTE).contains(&since_us) => (0, 100),
+        _ => (100, 0),
+    };
+
+    read_past(&mut world, "web", &traffic);
+
+    let spent = slo::budget_spent_at_most(&world.state, "default", "web").expect("a budget");
+    assert!((46_296..46_400).contains(&spent.ppm), "{spent:?}");
+}
+
+#[test]
 fn healthy_budget_is_not_estimated() {
     let world = healthy_world(spec());
 

@@ -74,6 +74,6 @@ fn step_note(step: &PlannedStep) -> String {
 fn cost_note(cost: &PlannedCost) -> String {
     let [full, left] = [cost.full_outage_ppm, cost.left_ppm].map(|ppm| percent(ppm as f64 / 1e6));
     let but = if cost.excluded { ", but is excluded" } else { "" };
-    let bound = probity_api::at_least(cost.estimated);
+    let bound = probity_api::AtLeast(cost.estimated);
     format!("Budget of {}: a full outage would cost {full}{but}; {bound}{left} is left.", cost.slo)
 }

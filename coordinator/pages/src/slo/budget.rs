@@ -175,7 +175,7 @@ fn shares(slo: &Slo, spenders: &[Spender<'_>]) -> Html {
     let (spent, left) = (1.0 - left, left.max(0.0));
     let named = spenders.iter().map(|s| (s.share, s.class(), s.letter.to_string()));
     let other = (spent - spenders.iter().map(|s| s.share).sum::<f64>()).max(0.0);
-    let label = format!("{}{} left", probity_api::at_least(slo.budget.estimated), percent(left));
+    let label = format!("{}{} left", probity_api::AtLeast(slo.budget.estimated), percent(left));
     let rest = [(other, "al", String::new()), (left, "lf", label)];
     let mut end = 0.0;
     let parts = named.chain(rest).map(|(share, class, text)| {

@@ -80,9 +80,12 @@ fn sentence(all: &[(Mark, &Object<Slo>)]) -> String {
         of_state.map(|(_, slo)| slo.metadata.name.as_str()).collect()
     };
     let (burning, unknown, spent) = (named(Mark::Down), named(Mark::Unknown), named(Mark::Soon));
+    let is_estimated =
+        all.iter().any(|(mark, slo)| *mark == Mark::Soon && slo.status.budget.estimated);
     match (burning.len(), unknown.len(), spent.len()) {
         _ if all.is_empty() => "There are no SLOs yet.".to_owned(),
         (0, 0, 0) => "Every SLO has some budget left.".to_owned(),
+        (0, 0, _) if is_estimated => format!("The budget of {} may be spent.", names(spent)),
         (0, 0, 1) => format!("The budget of {} is spent.", names(spent)),
         (0, 0, _) => format!("The budgets of {} are spent.", names(spent)),
         (0, ..) => format!("Too much data is missing or wrong to evaluate {}.", names(unknown)),
@@ -94,6 +97,7 @@ fn sentence(all: &[(Mark, &Object<Slo>)]) -> String {
 fn row(slo: &Object<Slo>, state: Mark) -> Html {
     let Object { metadata, status, .. } = slo;
     let left = status.left().unwrap_or(0.0).clamp(0.0, 1.0);
+    let bound = probity_api::AtLeast(status.budget.estimated);
     html! {
         tr {
             td {
@@ -114,7 +118,8 @@ fn row(slo: &Object<Slo>, state: Mark) -> Html {
             }
             td.top {
                 @if status.budget.unknown { "unknown" }
-                @else if left > 0.0 { (percent(left)) }
+                @else if left > 0.0 { (bound) (percent(left)) }
+                @else if status.budget.estimated { "maybe spent" }
                 @else { "spent" }
             }
         }

@@ -31,7 +31,7 @@ pub(crate) fn exact_percent(ppm: u32) -> String {
 /// The remaining share of a known budget: `31 %`, or `at least 31 %`.
 pub(crate) fn left_share(slo: &Slo) -> String {
     let share = rounded_percent(slo.left().unwrap_or_default());
-    format!("{}{share}", probity_api::at_least(slo.budget.estimated))
+    format!("{}{share}", probity_api::AtLeast(slo.budget.estimated))
 }
 
 /// The window: `over 30 d`, or `in 2026-11 (Europe/London)`.

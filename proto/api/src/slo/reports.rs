@@ -45,7 +45,7 @@ pub struct BudgetPart {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub seconds: Option<f64>,
     /// The bad amount, in the unit of the SLO. Absent for an objective of a composite, and for the
-    /// failures that may have left the window.
+    /// events that may have left the window.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bad: Option<f64>,
     /// The fraction of the whole budget that it spent.

@@ -165,8 +165,13 @@ impl Slo {
 }
 
 /// The words before a remaining budget: `at least ` if it is estimated, and otherwise none.
-pub fn at_least(is_estimated: bool) -> &'static str {
-    if is_estimated { "at least " } else { "" }
+#[derive(Debug, Clone, Copy)]
+pub struct AtLeast(pub bool);
+
+impl std::fmt::Display for AtLeast {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(if self.0 { "at least " } else { "" })
+    }
 }
 
 /// Says how much of an SLO's past was read from its source.

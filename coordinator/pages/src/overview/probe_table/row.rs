@@ -55,7 +55,7 @@ pub(super) fn row(site: &Site, probe: &ProbeRow) -> Html {
             td.budget data-l="Budget" {
                 @if let Some(left) = probe.budget_left {
                     @if left > 0.0 {
-                        (probity_api::at_least(probe.is_budget_estimated)) (percent(left))
+                        (probity_api::AtLeast(probe.is_budget_estimated)) (percent(left))
                     } @else if probe.is_budget_estimated {
                         b.warn-t { "May be exhausted" }
                     } @else {
