@@ -5,6 +5,7 @@
 //! others are only counted.
 
 use probity_input::{Broken, Place};
+use probity_proto::credentials::{Scope, hide_owned};
 use probity_proto::lower::{ChecksSize, LowerError};
 
 use super::patterns::Patterns;
@@ -174,7 +175,9 @@ impl ValidationErrors {
     }
 }
 
-fn cut(mut text: String) -> String {
+/// Makes a text fit for a message, which can quote any value of the file.
+fn cut(text: String) -> String {
+    let mut text = hide_owned(text, Scope::Urls);
     if let Some((end, _)) = text.char_indices().nth(MESSAGE_CHARS_MAX) {
         text.truncate(end);
         text.push_str("...");

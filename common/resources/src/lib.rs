@@ -65,6 +65,7 @@ pub use stored_document::{as_written, current_form};
 pub use strict_defaults::StrictDefault;
 
 use probity_input::{Node, tree};
+use probity_proto::credentials::{Scope, hide_owned};
 use probity_proto::v1::Resource;
 use probity_proto::v1::resource::Spec;
 use probity_proto::{OPENSLO_VERSION, ResourceKind, key, names};
@@ -138,8 +139,8 @@ impl ParsedResource {
             line,
             column,
             path: path.to_owned(),
-            message: message.into(),
-            hint: hint.into(),
+            message: hide_owned(message.into(), Scope::Urls),
+            hint: hide_owned(hint.into(), Scope::Urls),
         }
     }
 

@@ -2,7 +2,8 @@
 //!
 //! The test visits each field of the schema. It finds a valid document that uses the field, and
 //! gives the field many right and wrong values. It also tries each pair of a mapping's keys. The
-//! crate `jsonschema` and the parser judge each document.
+//! crate `jsonschema` and the parser judge each document. Each field also gets a planted
+//! credential, which no message may show.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -267,6 +268,18 @@ impl Comparison {
         }
     }
 
+    /// Errors and warnings reach the logs of CI, so they must not quote a credential.
+    fn plant_credentials(&mut self, context: &Value, at: &str, key: &str) {
+        for scheme in ["https", "htps"] {
+            let url = format!("{scheme}://anna:Planted1x@a.test/p?token=Planted2x");
+            for value in [json!(url), json!([url]), json!({"a": url})] {
+                let Parsed { problems, warnings, .. } = parsed(&with(context, at, key, &value));
+                let all = problems.iter().chain(&warnings).map(|one| format!("{one:?}"));
+                self.wrong.extend(all.filter(|text| text.to_lowercase().contains("planted")));
+            }
+        }
+    }
+
     fn visit_field(&mut self, context: &Value, at: &str, key: &str, schema: &Value, good: &Value) {
         let pointer = format!("{at}/{key}");
         let items = &schema["items"];
@@ -279,6 +292,7 @@ impl Comparison {
                 leaves.into_iter().any(is_format) && !(single.is_array() || single.is_object());
             self.judge(&with(context, at, key, &value), &pointer, is_text);
         }
+        self.plant_credentials(context, at, key);
         if let Some((below, schema)) = inner(schema) {
             self.visit(&with(context, at, key, good), &format!("{pointer}{below}"), schema);
         }

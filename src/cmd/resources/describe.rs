@@ -8,6 +8,7 @@ use probity_api::{
     Alert, Capability, Check, Discovery, Event, Finding, FindingKind, List, Metadata, Object,
     Probe, Prober, Runs, Voter,
 };
+use probity_proto::credentials::{Scope, hide_owned};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -72,6 +73,7 @@ pub(crate) async fn describe(api: &mut Api, args: NameArgs, format: Format) -> O
             print_lines(&Vec::from_iter(lines.into_iter().map(Line::without_credentials)))
         }
         None if format == Format::Json => print_json(&value),
+        None if is_for_people => print_yaml(&without_credentials(value.clone())),
         None => print_yaml(&value),
     }
     if is_for_people
@@ -86,6 +88,18 @@ pub(crate) async fn describe(api: &mut Api, args: NameArgs, format: Format) -> O
         );
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Hides the credentials in the URLs of a definition. `-o yaml` prints it whole.
+fn without_credentials(value: Value) -> Value {
+    match value {
+        Value::String(text) => hide_owned(text, Scope::Urls).into(),
+        Value::Array(items) => items.into_iter().map(without_credentials).collect(),
+        Value::Object(fields) => {
+            fields.into_iter().map(|(name, field)| (name, without_credentials(field))).collect()
+        }
+        Value::Null | Value::Bool(_) | Value::Number(_) => value,
+    }
 }
 
 /// Returns `None` for a kind that has no description.

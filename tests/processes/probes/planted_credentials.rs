@@ -49,7 +49,11 @@ fn probes(site: &Recorder, round: u32) -> String {
 fn receivers(hook: &Recorder) -> String {
     let url = |path: &str| format!("http://{}/{path}", hook.address);
     [
-        document("Receiver", "hook", json!({"webhook": {"url": url("hook")}})),
+        document(
+            "Receiver",
+            "hook",
+            json!({"webhook": {"url": url(&format!("hook?key={PLANTED}Hook"))}}),
+        ),
         document("Receiver", "manager", json!({"alertmanager": {"urls": [url("")]}})),
         document("Route", "all", json!({"receivers": ["hook", "manager"]})),
     ]
@@ -85,6 +89,8 @@ fn assert_clean_commands(cluster: &Cluster, next: &Path) {
         &["get", "audit"],
         &["describe", "probe", "query"],
         &["describe", "probe", "several"],
+        &["get", "receivers"],
+        &["describe", "receiver", "hook"],
         &["diff", "-f", next],
         &["diff", "-f", next, "-o", "markdown"],
     ] {
