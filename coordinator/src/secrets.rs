@@ -181,12 +181,13 @@ impl Secrets {
 
 #[cfg(test)]
 mod tests {
-    use probity_proto::secret_uses::SecretUses;
-
     use super::*;
 
     fn to(host: Option<&str>) -> Destinations {
-        SecretUses::default().destinations("", host)
+        Destinations {
+            hosts: host.into_iter().map(str::to_owned).collect(),
+            ..Destinations::default()
+        }
     }
 
     #[tokio::test]

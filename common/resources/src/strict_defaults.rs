@@ -11,9 +11,9 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::{DnsCheck, ProbeSpec, Resource};
 use serde_json::Value;
 
-use crate::kinds::probe::expect_record;
+use crate::kinds::probe::{expect_record, fail_on_skips, fails_on_skips};
 use crate::made_nodes::value_at;
-use crate::oddity::{ANY, Oddity};
+use crate::oddity::Oddity;
 
 /// A default that probes from earlier releases lack.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -76,16 +76,4 @@ impl StrictDefault {
 fn dns_of(probe: &mut ProbeSpec) -> Option<&mut DnsCheck> {
     let Kind::Dns(dns) = probe.kind.as_mut()?.kind.as_mut()? else { return None };
     Some(dns)
-}
-
-/// Whether a skipped test makes a run of the probe bad.
-pub(crate) fn fails_on_skips(probe: &ProbeSpec) -> bool {
-    probe.fail_on.iter().any(|name| name == ANY || name == Oddity::JourneySkip.name())
-}
-
-/// Makes a run with a skipped test bad.
-pub(crate) fn fail_on_skips(probe: &mut ProbeSpec) {
-    if !fails_on_skips(probe) {
-        probe.fail_on.push(Oddity::JourneySkip.name().to_owned());
-    }
 }

@@ -355,6 +355,15 @@ impl FieldChecks {
         self.at_most("the episode", id.len(), EPISODE_BYTES_MAX, "bytes")
     }
 
+    fn revoke_grants(&mut self, op: &RevokeGrants) {
+        self.name("the namespace", &op.namespace).name("the secret", &op.secret);
+        self.actor("the server", op.server.as_deref().unwrap_or_default());
+    }
+
+    fn end_silence(&mut self, op: &EndSilence) {
+        self.name("the namespace", &op.namespace).id("the id of the silence", &op.id);
+    }
+
     fn op(&mut self, op: &Op) {
         match op {
             Op::Tick(_)
@@ -401,9 +410,7 @@ impl FieldChecks {
             Op::DiscoverTargets(op) => {
                 self.resource(&op.namespace, &op.probe).targets(&op.targets);
             }
-            Op::RevokeGrants(op) => {
-                self.name("the namespace", &op.namespace).name("the secret", &op.secret);
-            }
+            Op::RevokeGrants(op) => self.revoke_grants(op),
             Op::AcceptTargets(op) => _ = self.resource(&op.namespace, &op.probe),
             Op::TestReceiver(op) => _ = self.resource(&op.namespace, &op.name),
             Op::AdvanceSchedule(op) => self.advance_schedule(op),
@@ -413,9 +420,7 @@ impl FieldChecks {
             Op::EndMaintenance(op) => _ = self.resource(&op.namespace, &op.name),
             Op::RetryNotifications(op) => _ = self.resource(&op.namespace, &op.receiver),
             Op::AddSilence(op) => self.silence(op),
-            Op::EndSilence(op) => {
-                self.name("the namespace", &op.namespace).id("the id of the silence", &op.id);
-            }
+            Op::EndSilence(op) => self.end_silence(op),
             Op::Acknowledge(op) => {
                 self.name("the namespace", &op.namespace).actor("the alert", &op.alert);
             }

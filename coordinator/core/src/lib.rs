@@ -42,12 +42,12 @@ pub use apply::workload::is_long;
 pub use apply::{apply, deadline, invariants, restore};
 pub use checks::{account, assign, verdict, votes};
 pub use cluster::{
-    access, expiry, invitations, members, silent_members, state_differences, tokens,
+    access, expiry, invitations, members, secret_uses, silent_members, state_differences, tokens,
 };
 pub use fleet::{blindness, placement, push, rows, runner_notes};
 pub use gameday::lanes;
 pub use resources::windows::{Unplanned, unplanned};
-pub use resources::{admission, capacity, discovery, grants, secret_uses};
+pub use resources::{admission, capacity, discovery, grants};
 pub use state::grants::{Grants, GrantsCopy};
 pub use state::guarded::Guarded;
 pub use state::{LoadError, Revisions, State, audit, events, invited, requests, resource_key};

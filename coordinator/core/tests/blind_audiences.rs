@@ -381,7 +381,8 @@ fn outage_that_alertmanager_has_missed_gets_a_ticket_that_waits_for_it() {
 
     run(&mut world, 1_000, all_but(&[]));
 
-    assert_eq!(notified(&world), ["shop ProbityPastOutage ticket"]);
+    let expected = ["shop ProbityPastOutage ticket", "data ProbityPageUndelivered ticket"];
+    assert_eq!(notified(&world), expected);
 }
 
 #[test]

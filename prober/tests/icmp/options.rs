@@ -63,7 +63,7 @@ fn address_family_without_a_route_is_skipped() {
             ("localhost".to_owned(), "icmp: {}"),
             ("localhost".to_owned(), "icmp: {trace: true}"),
             (format!("localhost:{port}"), "udp: {send: hello}"),
-            (format!("localhost:{port}"), "dns: {name: a.example}"),
+            (format!("localhost:{port}"), "dns: {name: a.example, expect: {rcodes: [NOERROR]}}"),
         ] {
             let result = probe_in(&context, &format!("target: {target}\n{kind}")).await;
             assert_reason(&result, Reason::Good);

@@ -169,10 +169,8 @@ async fn second_look_tries_each_address_with_the_route_of_its_run() {
         requests.lock().expect("a lock").iter().filter(|request| request.contains(KEY)).count()
     };
 
-    let (limited, unlimited) = tokio::join!(
-        count_requests("#!route localhost plaintext"),
-        count_requests("hosts: [localhost]")
-    );
+    let (limited, unlimited) =
+        tokio::join!(count_requests("#!route localhost plaintext"), count_requests("{}"));
 
     assert_eq!(limited, unlimited);
 }

@@ -2,8 +2,8 @@
 //!
 //! `namespaces` lists the namespaces to which the host gives the secret; without that list, a use
 //! needs a grant. `hosts` has the names to which resources may address the secret. Each line
-//! `#!route HOST[:PORT] [SETTING...]` permits one route. Without such a line, `hosts` permits direct
-//! connections with verified TLS.
+//! `#!route HOST[:PORT] [SETTING...]` permits one route. Without such a line, `hosts` permits
+//! direct connections with verified TLS.
 //!
 //! A use that is kept from before command version 8 has the rights that the file gave it then: a
 //! missing list, or a missing route, limits nothing.

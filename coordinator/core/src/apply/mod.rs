@@ -151,14 +151,25 @@ fn run(state: &mut State, index: u64, command: &Command) -> Result<Applied, Refu
         Op::PublishNews(op) => news::publish(state, command, op)?,
         Op::RecordTrial(op) => fleet::trials::record(state, command, op),
         Op::RecoverInvitation(op) => access::recover_invitation(state, command, op)?,
-        Op::RecordIssue(op) => {
-            access::record_issue(state, command, op)?;
-            applied.owed_since_us = state.now();
-            applied.name_revoked_us = access::name_revoked_us(state, &op.name);
-            applied.revocation_id = access::revocation_id(state, &op.name);
-        }
+        Op::RecordIssue(op) => applied = record_issue(state, index, command, op)?,
     }
     Ok(applied)
+}
+
+fn record_issue(
+    state: &mut State,
+    index: u64,
+    command: &Command,
+    op: &RecordIssue,
+) -> Result<Applied, Refused> {
+    access::record_issue(state, command, op)?;
+    Ok(Applied {
+        index,
+        owed_since_us: state.now(),
+        name_revoked_us: access::name_revoked_us(state, &op.name),
+        revocation_id: access::revocation_id(state, &op.name),
+        ..Applied::default()
+    })
 }
 
 fn use_token(

@@ -1,7 +1,7 @@
 //! Writes into a check which of its secrets have a grant, for the prober to enforce.
 //!
-//! The rights are part of the check, so a drill or an ended assignment cannot combine the servers of
-//! one version of a probe with the rights of another. A probe that discovers its targets has the
+//! The rights are part of the check, so a drill or an ended assignment cannot combine the servers
+//! of one version of a probe with the rights of another. A probe that discovers its targets has the
 //! rights of its text and of the source that has listed them.
 
 use probity_proto::secret_uses::{Origin, SecretUses, Standing};

@@ -8,6 +8,7 @@
 
 mod episodes;
 mod former_words;
+mod grants;
 mod pages;
 mod probers;
 mod ratios;
@@ -25,7 +26,6 @@ use crate::alerting::{self, AlertSource, HasSource};
 use crate::checks::older_documents;
 use crate::fleet::{push, rebalance, service_names};
 use crate::ranking::NODE_LABEL;
-use crate::resources::grants;
 use crate::state::{State, desired_changes};
 use crate::table::{Record, pair_prefix};
 

@@ -1,18 +1,17 @@
 //! Gives secrets to namespaces, and takes them back (rule R22).
 //!
 //! A user with rights in the whole cluster gives a namespace each use of a secret in the resources
-//! that they apply. The upgrade gives it the uses in its stored resources. A grant outlives its
-//! resource, so that the namespace's own users can edit, rename or recreate that.
+//! that they apply. A grant outlives its resource, so that the namespace's own users can edit,
+//! rename or recreate that. `migrations/grants.rs` makes the grants for older resources.
 
 use std::collections::BTreeSet;
 
-use probity_proto::secret_uses::{GrantedRoute, Standing, source_digest};
-use probity_proto::v1::resource::Spec;
+use probity_proto::secret_uses::Standing;
 use probity_proto::v1::*;
 use probity_proto::{ResourceKind, key, names};
 
 use super::check_sync;
-use super::secret_uses::needed_grants;
+use crate::cluster::secret_uses::{grant_for, needed_grants};
 use crate::fleet::placement::Fleet;
 use crate::refusal::refused;
 use crate::state::grants::Grants;
@@ -48,17 +47,7 @@ pub fn added_by(state: &State, new: &Resource, handover: Handover) -> Vec<GrantR
     {
         needed = &needed - &needed_grants(stored);
     }
-    needed.into_iter().map(|one| record(&new.namespace, one)).collect()
-}
-
-fn record(namespace: &str, (secret, route): (String, GrantedRoute)) -> GrantRecord {
-    GrantRecord {
-        namespace: namespace.to_owned(),
-        secret,
-        server: route.server,
-        settings: route.settings.into_iter().collect(),
-        ..GrantRecord::default()
-    }
+    needed.into_iter().map(|one| grant_for(&new.namespace, one)).collect()
 }
 
 /// Adds the grants of a change, before its resources are stored. Returns the probes that lacked
@@ -115,33 +104,6 @@ fn prune(state: &mut State, new: &[Resource]) {
     for key in Vec::from_iter(unused.map(Record::key)) {
         state.grants.remove(&key);
     }
-}
-
-/// Gives each namespace the uses of secrets that it has stored before command version 8.
-pub(crate) fn keep_stored_uses(state: &mut State) {
-    let mut kept = Vec::new();
-    let mut sources = Vec::new();
-    for resource in state.resources.iter() {
-        kept.extend(
-            needed_grants(resource).into_iter().map(|one| record(&resource.namespace, one)),
-        );
-        if let Some(Spec::Probe(ProbeSpec { discovery: Some(discovery), .. })) = &resource.spec {
-            sources
-                .push((path_key([&resource.namespace, &resource.name]), source_digest(discovery)));
-        }
-    }
-    for grant in kept {
-        state.grants.put(GrantRecord { is_kept: true, at_us: state.now(), ..grant });
-    }
-    for (key, source) in sources {
-        if let Some(record) = state.discoveries.get_mut(&key) {
-            if record.held_since_us != 0 {
-                record.held_source = source.clone();
-            }
-            record.source = source;
-        }
-    }
-    state.meta_mut().grant_revision += 1;
 }
 
 /// Removes grants, and takes the secret from the checks that relied on them.

@@ -13,7 +13,6 @@ pub(crate) mod objective_sync;
 mod past_windows;
 mod pauses;
 pub(crate) mod quotients;
-pub mod secret_uses;
 pub(crate) mod windows;
 
 use std::collections::BTreeSet;

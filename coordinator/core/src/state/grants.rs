@@ -2,7 +2,7 @@
 //!
 //! A grant lets one namespace send one secret by one route. `resources/grants.rs` makes and revokes
 //! them. The host with the secret enforces the result, because only that host knows the secret's
-//! `.allow` file. A prober finds the result in its check, and a coordinator has a copy of the table.
+//! `.allow` file. A prober finds the result in its check, and a coordinator copies the table.
 
 use std::collections::BTreeSet;
 

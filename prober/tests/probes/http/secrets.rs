@@ -74,7 +74,8 @@ async fn secrets_are_sent_only_to_allowed_hosts_and_namespaces() {
     for name in ["shop", "open", "away"] {
         write(name, "t0p");
     }
-    write("shop.allow", "{namespaces: [shop], hosts: ['127.0.0.1', '*.shop.test']}");
+    let lists = "{namespaces: [shop], hosts: ['127.0.0.1', '*.shop.test']}";
+    write("shop.allow", &format!("{lists}\n#!route 127.0.0.1 plaintext"));
     write("away.allow", "{hosts: [hooks.shop.test]}");
     let context = context_with(AddressPolicy::Anywhere, Some(secrets.path().to_owned()));
     let a = start_echo_server().await;

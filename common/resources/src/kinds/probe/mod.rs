@@ -56,6 +56,7 @@ pub use http::{
 };
 pub use http_request::{REDIRECTS_MAX, status_range};
 pub use net::{FAMILIES, interface, resolver_server};
+pub(crate) use runner::{fail_on_skips, fails_on_skips};
 use target_check::lowered;
 pub use target_check::target_check;
 pub use tls::{MIN_DAYS_MAX, STARTTLS, TLS_VERSIONS, pin};

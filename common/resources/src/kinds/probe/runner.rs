@@ -10,7 +10,7 @@ use probity_proto::v1::*;
 
 use crate::credentials::secret;
 use crate::define::*;
-use crate::strict_defaults;
+use crate::oddity::{ANY, Oddity};
 
 /// The default interval and timeout of a journey. The second is that of Playwright.
 pub(super) const JOURNEY_INTERVAL_US: u64 = 300 * SECOND_US;
@@ -156,7 +156,19 @@ pub(super) fn browser(f: BrowserFields, _: &mut ValidationErrors) -> Journey {
     Journey { check, allow_skips: f.allow_skips }
 }
 
-/// Applies a written `allowSkips`. Without one, [`strict_defaults`] decides.
+/// Whether a skipped test makes a run of the probe bad.
+pub(crate) fn fails_on_skips(probe: &ProbeSpec) -> bool {
+    probe.fail_on.iter().any(|name| name == ANY || name == Oddity::JourneySkip.name())
+}
+
+/// Makes a run with a skipped test bad.
+pub(crate) fn fail_on_skips(probe: &mut ProbeSpec) {
+    if !fails_on_skips(probe) {
+        probe.fail_on.push(Oddity::JourneySkip.name().to_owned());
+    }
+}
+
+/// Applies a written `allowSkips`. Without one, `strict_defaults.rs` decides.
 pub(super) fn apply_allow_skips(
     allow_skips: Option<bool>,
     spec: &mut ProbeSpec,
@@ -164,8 +176,8 @@ pub(super) fn apply_allow_skips(
     errors: &mut ValidationErrors,
 ) {
     match allow_skips {
-        Some(false) => strict_defaults::fail_on_skips(spec),
-        Some(true) if strict_defaults::fails_on_skips(spec) => {
+        Some(false) => fail_on_skips(spec),
+        Some(true) if fails_on_skips(spec) => {
             let message = "failOn makes a run with a skipped test bad";
             here.reject(errors, "browser.allowSkips", message, "remove one of them");
         }

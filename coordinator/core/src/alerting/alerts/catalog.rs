@@ -93,14 +93,17 @@ impl<'a> BuiltInAlert<'a> {
             Self::Blind { namespace } => (namespace, Fleet, ("blind", "ProbityBlind"), PAGE),
             Self::ZoneNotCounted { namespace, is_urgent, .. } => {
                 let names = ("zone-not-counted", "ProbityZoneNotCounted");
-                (namespace, Fleet, names, page_or_ticket(is_urgent))
+                (namespace, Fleet, names, if is_urgent { PAGE } else { TICKET })
             }
             Self::MemberSilent { namespace, member } => {
                 (namespace, Member(member), ("silent", "ProbityMemberSilent"), TICKET)
             }
-            Self::Warning { namespace, member, kind, is_urgent } => {
-                (namespace, Member(member), names_of_warning(kind), page_or_ticket(is_urgent))
-            }
+            Self::Warning { namespace, member, kind, is_urgent } => (
+                namespace,
+                Member(member),
+                names_of_warning(kind),
+                if is_urgent { PAGE } else { TICKET },
+            ),
             Self::StateDiffers { namespace, member } => {
                 (namespace, Member(member), ("state-difference", "ProbityStateDiffers"), PAGE)
             }
@@ -118,7 +121,12 @@ impl<'a> BuiltInAlert<'a> {
             }
             Self::PageUndelivered { namespace, receiver, is_urgent } => {
                 let names = ("undelivered", "ProbityPageUndelivered");
-                (namespace, AlertSource::Receiver(receiver), names, page_or_ticket(is_urgent))
+                (
+                    namespace,
+                    AlertSource::Receiver(receiver),
+                    names,
+                    if is_urgent { PAGE } else { TICKET },
+                )
             }
             Self::PageUnrouted { namespace } => {
                 let names = ("unrouted", "ProbityPageUnrouted");
@@ -154,10 +162,6 @@ impl<'a> BuiltInAlert<'a> {
             ..AlertRecord::default()
         }
     }
-}
-
-fn page_or_ticket(is_urgent: bool) -> &'static str {
-    if is_urgent { PAGE } else { TICKET }
 }
 
 /// All kinds of warnings that a member can have.

@@ -72,3 +72,14 @@ pub(crate) fn needed_grants(resource: &Resource) -> BTreeSet<(String, GrantedRou
     });
     all
 }
+
+/// The grant that one of the [`needed_grants`] lacks, without its author and time.
+pub(crate) fn grant_for(namespace: &str, (secret, route): (String, GrantedRoute)) -> GrantRecord {
+    GrantRecord {
+        namespace: namespace.to_owned(),
+        secret,
+        server: route.server,
+        settings: route.settings.into_iter().collect(),
+        ..GrantRecord::default()
+    }
+}
