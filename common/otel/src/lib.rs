@@ -76,6 +76,9 @@ impl Span {
                 attribute.value = redacted.into();
             }
         }
+        if let Some(redacted) = redact(&self.name) {
+            self.name = redacted.into();
+        }
         let error = self.error.map(|text| redact(&text).unwrap_or(text));
         let context = |trace: &str, span: &str| {
             let trace = TraceId::from_hex(trace).unwrap_or(TraceId::INVALID);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use probity_error::Error;
+use probity_proto::credentials::has_key;
 use probity_proto::secret_refs;
 use probity_proto::secret_uses::{Destinations, SecretUses};
 use probity_proto::v1::receiver_auth::Auth;
@@ -24,6 +25,11 @@ use crate::secrets::Secrets;
 const HEADER_BYTES_MAX: usize = 64 << 10;
 /// A shorter part of a URL is a word such as `sendMessage`. The tokens of Gotify have this length.
 const KEY_BYTES_MIN: usize = 15;
+
+/// The segments of a URL's path, and the names and values of its query.
+fn url_parts(url: &str) -> impl Iterator<Item = &str> {
+    url.splitn(4, '/').nth(3).unwrap_or_default().split(['/', '?', '&', '='])
+}
 
 /// Reads the secrets of one receiver, and adds them to `hidden`.
 #[derive(Clone, Copy)]
@@ -113,8 +119,7 @@ impl Reader<'_> {
 
     /// An error page can quote the path or a parameter of a secret URL without the rest.
     fn hide_keys_in(&self, url: &str) {
-        let parts = url.splitn(4, '/').nth(3).unwrap_or_default().split(['/', '?', '&', '=']);
-        for part in parts.filter(|part| part.len() >= KEY_BYTES_MIN) {
+        for part in url_parts(url).filter(|part| part.len() >= KEY_BYTES_MIN) {
             self.hidden.add(part);
         }
     }
@@ -122,7 +127,10 @@ impl Reader<'_> {
     pub(crate) async fn http(&self, address: HttpAddress<'_>) -> Result<HttpEndpoint, Error> {
         let mut uses = self.uses.clone();
         let url = match &address.url {
-            Url::Open(url) => url.clone(),
+            Url::Open(url) => {
+                url_parts(url).filter(|part| has_key(part)).for_each(|key| self.hidden.add(key));
+                url.clone()
+            }
             Url::Secret(name) => {
                 // Only the value shows the route, so the route is checked below.
                 let mut unsent = SecretUses::default();

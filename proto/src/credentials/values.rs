@@ -2,6 +2,8 @@
 
 use crate::secret_refs::{START, is_credential, is_credential_name};
 
+/// The names of parameters whose random value tells targets apart, and is not a key.
+const ID_NAMES: [&str; 4] = ["id", "uuid", "commit", "sha"];
 /// A shorter word can look random by chance.
 const KEY_BYTES_MIN: usize = 16;
 /// A random key changes between digits, small letters and capitals at about every second character.
@@ -51,7 +53,8 @@ pub fn has_key(text: &str) -> bool {
 
 /// Whether the name or the value of a parameter says that it is a key.
 pub fn is_key(name: &str, value: &str) -> bool {
-    is_credential(name, value) || has_key(value) && !value.contains(START)
+    let is_id = ID_NAMES.contains(&name) || name.ends_with("_id") || name.ends_with("Id");
+    is_credential(name, value) || !is_id && has_key(value) && !value.contains(START)
 }
 
 /// Whether a name means a credential even in the text of another system, such as `DB_PASSWORD`.
