@@ -14,6 +14,8 @@ NOT_RUN = re.compile(
     r"probity (up|coordinator|prober|operator|blackbox|proxy|runner|injector|join|restore)\b"
     r"|probity cluster (grow|join|replace|remove|repair|transfer)\b"
     r"|probity (ca (enrol|sign)|delete prober)\b|--server |--runner |:9115|:8474"
+    # A grant that a team has used: tests/processes/server/grants.rs.
+    r"|probity delete grant\b"
     # Faults, which also take minutes: tests/processes/game_days.
     r"|probity (fault|gameday (run|observe|explore|approve|report|abort|trend))\b"
     r"|probity drill (?!.*--every off)"

@@ -68,7 +68,7 @@ class OneHost(Launcher):
         (self.directory / "secrets").mkdir()
         for name, namespace in (("own", "default"), ("foreign", "other")):
             (self.directory / "secrets" / name).write_text(SECRET)
-            (self.directory / "secrets" / f"{name}.allow").write_text(f"namespaces: [{namespace}]\nhosts: [127.0.0.1]")
+            (self.directory / "secrets" / f"{name}.allow").write_text(f"namespaces: [{namespace}]\n#!route 127.0.0.1 plaintext")
 
     def __enter__(self):
         # Another program can take a free port first.

@@ -36,7 +36,7 @@ pub enum Invalid {
          hostHeader="
     )]
     Route(usize),
-    /// The line with this number begins with `#!`, and is not a route.
+    /// The line with this number looks like a rule, and is not a route.
     #[error("line {0}: expected `#!route HOST[:PORT]`; a comment begins with `# `")]
     UnknownRule(usize),
 }
@@ -75,7 +75,7 @@ impl AllowFile {
         for (index, line) in text.lines().enumerate() {
             if line.replace([' ', '\t'], "").to_ascii_lowercase().contains(ROUTE_START) {
                 file.routes.push(RouteLine::parse(line).ok_or(Invalid::Route(index + 1))?);
-            } else if line.contains(RULE_START) {
+            } else if line.contains(RULE_START) || line.trim_start().starts_with("#route") {
                 file.unknown_rule.get_or_insert(index + 1);
             }
         }
@@ -117,6 +117,7 @@ impl AllowFile {
             owner,
             hosts: to.hosts.iter().filter(|host| !has_host(host)).cloned().collect(),
             routes: self.missing_routes(asked),
+            has_routes: !self.routes.is_empty(),
         };
         if denied.owner.is_none() && denied.hosts.is_empty() && denied.routes.is_empty() {
             return Ok(());
@@ -199,13 +200,15 @@ pub struct Denied {
     owner: Option<Owner>,
     hosts: Vec<String>,
     routes: Vec<RouteLine>,
+    /// Whether the file has a route. Its first one also limits the uses that are kept.
+    has_routes: bool,
 }
 
 impl std::error::Error for Denied {}
 
 impl fmt::Display for Denied {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Denied { secret, namespace, owner, hosts, routes } = self;
+        let Denied { secret, namespace, owner, hosts, routes, has_routes } = self;
         let mut faults = Vec::new();
         let mut by_admin = "";
         match owner {
@@ -215,7 +218,7 @@ impl fmt::Display for Denied {
             }
             Some(Owner::Cluster) => {
                 by_admin = "let an admin of the cluster apply this resource, or ";
-                let fix = format!("write `namespaces: [{namespace}]`");
+                let fix = "list all namespaces that use it in `namespaces`".to_owned();
                 faults.push(("was not given to this namespace for this server", fix));
             }
             None => {}
@@ -228,8 +231,9 @@ impl fmt::Display for Denied {
             faults.push(("may not be sent to this host", fix));
         }
         if !routes.is_empty() {
+            let others = if *has_routes { "" } else { ", and one for each other route in use" };
             let noun = if routes.len() == 1 { "line" } else { "lines" };
-            let fix = format!("add the {noun} {}", quote_lines(routes));
+            let fix = format!("add the {noun} {}{others}", quote_lines(routes));
             faults.push(("may not be sent by this route", fix));
         }
         let why = faults.first().map_or("", |(why, _)| why);
@@ -315,7 +319,9 @@ mod tests {
 
     #[test]
     fn unknown_rule_is_an_error_for_new_uses() {
-        for line in ["#!rotue a.test", "  #! port 443", "hosts: [a.test] #!rout a.test"] {
+        for line in
+            ["#!rotue a.test", "#route a.test", "  #! port 443", "hosts: [a.test] #!rout a.test"]
+        {
             let file = AllowFile::parse(&format!("# A key!\n{line}\n")).expect("kept uses read it");
 
             assert_eq!(file.for_new_uses().err(), Some(Invalid::UnknownRule(2)), "{line}");
@@ -359,7 +365,7 @@ mod tests {
         let denied = check(&file, "shop", &by("http://a.test", &[])).expect_err("plain text");
 
         let advice = "add the lines `#!route a.test:80 plaintext` and `#!route a.test`";
-        assert!(denied.to_string().ends_with(advice), "{denied}");
+        assert!(denied.to_string().contains(advice), "{denied}");
     }
 
     #[test]

@@ -23,6 +23,8 @@ use crate::secrets::{ReadError, read, read_now};
 const ALLOW: &str = ".allow";
 /// Limits the memory of permitted uses. A host has at most a few for each of its checks.
 const PERMITTED_MAX: usize = 200_000;
+/// Additional invalid files are only counted.
+const NAMED_MAX: usize = 10;
 
 /// Why an `.allow` file is not usable.
 #[derive(Debug, thiserror::Error)]
@@ -133,19 +135,21 @@ impl SecretGate {
         self.permitted.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Describes the first file that blocks new uses of its secret, and counts the others.
+    /// Describes the first file that blocks new uses of its secret, and names the others.
     pub async fn find_broken(&self) -> Option<String> {
         let dir = self.dir.clone();
         let find = move || {
             let files = std::fs::read_dir(&dir).into_iter().flatten().flatten();
-            Vec::from_iter(files.filter_map(|entry| describe_broken(&dir, &entry)))
+            Vec::from_iter(files.filter_map(|entry| check_entry(&dir, &entry)))
         };
-        let found = tokio::task::spawn_blocking(find).await.ok()?;
-        let first = found.iter().min()?;
-        Some(match found.len() - 1 {
-            0 => first.clone(),
-            more => format!("{first} (and {more} more)"),
-        })
+        let mut found = tokio::task::spawn_blocking(find).await.ok()?;
+        found.sort_by(|a, b| a.0.cmp(&b.0));
+        let ((file, why), others) = found.split_first()?;
+        if others.is_empty() {
+            return Some(format!("{file} {why}"));
+        }
+        let names = Vec::from_iter(others.iter().take(NAMED_MAX).map(|(name, _)| name.as_str()));
+        Some(format!("{file} {why} (and {} more: {})", others.len(), names.join(", ")))
     }
 }
 
@@ -154,7 +158,7 @@ fn parse(text: &str, standing: Standing) -> Result<AllowFile, Broken> {
     Ok(if standing == Standing::Kept { file } else { file.for_new_uses()? })
 }
 
-fn describe_broken(dir: &Path, entry: &DirEntry) -> Option<String> {
+fn check_entry(dir: &Path, entry: &DirEntry) -> Option<(String, Broken)> {
     let file = entry.file_name().into_string().ok()?;
     // Editors and macOS leave hidden files beside those that they save.
     if !file.ends_with(ALLOW) || file.starts_with('.') {
@@ -165,7 +169,7 @@ fn describe_broken(dir: &Path, entry: &DirEntry) -> Option<String> {
         return None;
     }
     let why = text.map_err(Broken::from).and_then(|text| parse(&text, Standing::Given)).err()?;
-    Some(format!("{file} {why}"))
+    Some((file, why))
 }
 
 #[cfg(test)]

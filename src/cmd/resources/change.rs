@@ -65,7 +65,9 @@ pub(crate) async fn diff(api: &mut Api, args: ChangeArgs, output: Output) -> Out
                 Some(_) | None => print_text(&change.diff),
             }
         }
-        for warning in reply.losses.iter().chain(last_release::losses(&reply)) {
+        for warning in
+            reply.losses.iter().chain(last_release::losses(&reply)).chain(&reply.new_grants)
+        {
             print_err!("{warning}");
         }
     }

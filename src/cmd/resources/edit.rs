@@ -161,6 +161,12 @@ impl Edit {
                 ));
             }
         }
+        trial.new_grants.iter().for_each(|note| print_err!("{note}"));
+        if !(trial.new_grants.is_empty() || args.yes || ask("Give the secret?")) {
+            return Err(Fail::no(
+                "the edit would give a secret, so nothing was changed; --yes accepts it",
+            ));
+        }
         let overwritten = self.find_overwritten(api, &request, &trial).await?;
         warn_of_overwritten(&overwritten);
         let asks = !overwritten.is_empty() && !args.yes && std::io::stdin().is_terminal();

@@ -8,7 +8,7 @@ use probity_rpc::v1::RevokeGrantRequest;
 
 use crate::client::api::{Api, request_id};
 use crate::client::kind::Kind;
-use crate::render::output::print_out;
+use crate::render::output::{print_err, print_out};
 use crate::{Fail, Outcome};
 
 /// Each name is `SECRET@SERVER`, or `SECRET` for all its servers.
@@ -38,5 +38,9 @@ pub(super) async fn revoke(api: &mut Api, names: &[String]) -> Outcome {
         api.call(async |mut c| c.revoke_grant(request.clone()).await).await?;
         print_out!("grant {name} is revoked in namespace {namespace}");
     }
+    print_err!(
+        "note: the secret stays usable on hosts whose .allow file lists {namespace}, and the \
+         grant returns if an admin or `up` applies such a resource again"
+    );
     Ok(ExitCode::SUCCESS)
 }

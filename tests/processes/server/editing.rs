@@ -178,7 +178,7 @@ fn edit_fails_until_the_secret_allows_the_new_host() {
     let said = edit(&up, &["shop"], script).expect("a failure");
 
     assert!(said.contains("shop-x-api-key.allow on its host add `localhost` to `hosts`"), "{said}");
-    up.write("data/secrets/shop-x-api-key.allow", "hosts: [localhost, 127.0.0.1]");
+    up.write("data/secrets/shop-x-api-key.allow", "hosts: [localhost]\n#!route * plaintext");
     assert_eq!(edit(&up, &["shop"], script), None);
 }
 

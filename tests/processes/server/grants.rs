@@ -76,7 +76,8 @@ fn secret_without_a_file_serves_only_the_namespace_and_server_that_an_admin_has_
     assert!(!given.contains("secret"), "{given}");
     wait_for("a run", || has_key(&site, "/probe").then_some(()));
 
-    assert_eq!(blog.apply(&users_of_key(&other)).matches("was not given").count(), 3);
+    let warned = blog.apply(&users_of_key(&other));
+    assert_eq!(warned.matches("spec: secret \"key\" was not given").count(), 3, "{warned}");
     blog.wait_for_denial();
     shop.apply(&users_of_key(&other));
     shop.wait_for_denial();
@@ -95,8 +96,10 @@ fn secret_without_a_file_serves_only_the_namespace_and_server_that_an_admin_has_
     shop.wait_for_denial();
     assert!(run_line(&up, "audit", 0).contains(&format!("Grant/{grant}")));
 
+    assert!(run_line(&up, "diff -n shop -f shop.yaml", 1).contains("this gives secret"));
     let again = run_line(&up, "apply -n shop -f shop.yaml", 0);
     assert!(again.contains(&format!("probity delete grant {grant} -n shop")), "{again}");
+    assert!(run_line(&up, "audit", 0).contains(" give "));
 }
 
 #[test]

@@ -79,11 +79,30 @@ pub(super) fn give(
             }
         }
     }
+    record_unchanged(state, command, op, &added);
     for grant in added {
         state.grants.put(GrantRecord { actor: command.actor.clone(), at_us: state.now(), ..grant });
     }
     state.meta_mut().grant_revision += 1;
     probes
+}
+
+/// An unchanged resource has no audit record, so the grants in its namespace get one.
+fn record_unchanged(
+    state: &mut State,
+    command: &Command,
+    op: &ApplyResources,
+    added: &[GrantRecord],
+) {
+    let is_unchanged = |new: &&Resource| {
+        state.resources.get(&new.key()).is_some_and(|old| old.document_json == new.document_json)
+    };
+    let unchanged = op.put.iter().filter(is_unchanged);
+    let namespaces = BTreeSet::from_iter(unchanged.map(|new| new.namespace.as_str()));
+    let given = added.iter().filter(|grant| namespaces.contains(grant.namespace.as_str()));
+    for (namespace, secret) in BTreeSet::from_iter(given.map(|g| (&g.namespace, &g.secret))) {
+        audit::record_in(state, command, namespace, "give", &format!("Grant/{secret}"), "", "");
+    }
 }
 
 /// Removes the grants to whose server neither a stored resource nor one of `new` sends the secret.

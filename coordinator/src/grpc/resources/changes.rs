@@ -77,7 +77,8 @@ impl OperatorService {
 
     fn add_notes(&self, mut reply: ApplyReply, prospect: &Prospect) -> ApplyReply {
         if reply.problems.is_empty() {
-            reply.notes.extend(prospect.notes());
+            reply.new_grants = prospect.notes();
+            reply.notes.extend(reply.new_grants.clone());
         }
         self.note_publications(reply)
     }

@@ -98,7 +98,7 @@ pub fn advice(member: &str, warning: &MemberWarning) -> String {
         }
         WarningKind::OperatorDown => format!("see `{}`, and the log of its pod", warning.detail),
         WarningKind::AllowFileInvalid => {
-            "correct that file before its host restarts, which blocks the present uses too"
+            "correct that file before its host restarts, which can block the present uses too"
                 .to_owned()
         }
         WarningKind::StateLost => {
