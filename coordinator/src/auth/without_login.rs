@@ -18,7 +18,8 @@ use super::admin_key::AdminKey;
 /// Marks a credential that comes from the cookie with the key. A server with a login ignores it.
 pub(crate) const COOKIE_SCHEME: &str = "AdminKey ";
 const GUEST: &str = "guest";
-const PROXY_HEADERS: [&str; 2] = ["x-forwarded-for", "forwarded"];
+const PROXY_HEADERS: [&str; 6] =
+    ["x-forwarded-for", "forwarded", "x-forwarded-host", "x-forwarded-proto", "x-real-ip", "via"];
 
 /// Whether a caller can only read because it is another user of the host.
 pub(crate) fn is_guest(caller: &Caller) -> bool {
