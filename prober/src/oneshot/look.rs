@@ -48,25 +48,8 @@ pub fn look<'a>(
             subject = unverified;
             samples = take_samples(context, info, &subject).await;
         }
-        if samples.iter().any(|sample| subject.rejects_redirect(sample.status))
-            && denies_by_status(context, info, &subject).await
-            && let Some(following) = subject.denying_by_status()
-        {
-            subject = following;
-            samples = take_samples(context, info, &subject).await;
-        }
         (subject, samples)
     })
-}
-
-/// Whether a request without the credential ends in 401 or 403, and so not on a login page.
-async fn denies_by_status(context: &ProbeContext, info: &RunInfo<'_>, subject: &Subject) -> bool {
-    if subject.allows_only_one_sample() {
-        return false;
-    }
-    let Some(anonymous) = subject.without_credential() else { return false };
-    let result = kinds::run_boxed(context, anonymous.check(), info).await;
-    matches!(result.trail.http_status, 401 | 403)
 }
 
 /// Returns the first reading of a target that gets a good answer in HTTP, or else the usual one.

@@ -82,8 +82,6 @@ pub struct Subject {
     pub(super) title: String,
     /// The fields of the `spec` that the user has chosen, or null.
     pub(super) fields: Value,
-    /// Whether the target is known to deny access with 401 or 403, and not with a redirect.
-    denies_by_status: bool,
 }
 
 impl Subject {
@@ -145,7 +143,6 @@ impl Subject {
             trust: Trust::Verified,
             title: String::new(),
             fields: Value::Null,
-            denies_by_status: false,
         };
         if subject.record_type.is_none() && !subject.stops_at_redirects() {
             return Ok(subject);
@@ -223,31 +220,12 @@ impl Subject {
         let sent = ["auth", "headers", "body", "bodyFile", "form", "json"];
         let has_credential = url_keys::has_any(&self.url)
             || sent.into_iter().any(|key| names_secret(&http[key].to_string()));
-        self.parts.kind == ProbeKind::Http
-            && has_credential
-            && http["followRedirects"].is_null()
-            && !self.denies_by_status
+        self.parts.kind == ProbeKind::Http && has_credential && http["followRedirects"].is_null()
     }
 
     /// Whether this status is a redirect that the probe would follow if it had no credential.
     pub fn rejects_redirect(&self, status: u16) -> bool {
         (300..400).contains(&status) && self.stops_at_redirects()
-    }
-
-    /// The same target without its login and its secret headers.
-    pub fn without_credential(&self) -> Option<Subject> {
-        let mut fields = self.fields.clone();
-        let http = fields.get_mut("http")?.as_object_mut()?;
-        http.remove("auth");
-        if let Some(Value::Object(headers)) = http.get_mut("headers") {
-            headers.retain(|_, value| value.as_str().is_some_and(|v| !v.contains("$(secrets.")));
-        }
-        self.with_fields(fields).ok()
-    }
-
-    /// The same target, once it has denied access with 401 or 403. It can then follow redirects.
-    pub fn denying_by_status(&self) -> Option<Subject> {
-        Subject { denies_by_status: true, ..self.clone() }.with_new_check().ok()
     }
 
     fn has_own_request(&self) -> bool {

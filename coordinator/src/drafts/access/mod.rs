@@ -103,12 +103,10 @@ fn write_credential(spec: &mut Value, access: &ProbeAccess, name: &str) -> Resul
 }
 
 /// Prepares a probe for its first credential. A target can reject that with a redirect to its login
-/// page. So the probe follows redirects only if it has accepted the target's 401 or 403 so far.
+/// page, even if it returns 401 without one.
 fn stop_at_redirects(spec: &mut Value) {
     let Some(http) = spec.get_mut("http") else { return };
-    let denies_by_status = remove_denials(&mut http.clone());
-    if !denies_by_status
-        && !has_credential(http)
+    if !has_credential(http)
         && let Some(redirects) = http.get_mut("followRedirects")
     {
         *redirects = json!(0);
@@ -209,10 +207,10 @@ mod tests {
     }
 
     #[test]
-    fn first_credential_ends_redirects_unless_the_target_denies_by_status() {
+    fn first_credential_ends_redirects() {
         for (fields, redirects) in [
             ("method: GET", 0),
-            ("expect: {status: [2xx, 401]}", 10),
+            ("expect: {status: [2xx, 401]}", 0),
             ("auth: {bearer: {secretRef: old}}", 10),
         ] {
             let definition = format!(

@@ -240,11 +240,11 @@ async fn token_server_may_want_credentials_in_the_body_and_answer_with_a_form() 
 }
 
 #[tokio::test]
-async fn new_probe_with_a_token_follows_redirects_only_if_they_cannot_hide_a_rejection() {
+async fn new_probe_with_a_token_follows_no_redirect() {
     let secrets = tempfile::tempdir().expect("a directory");
     std::fs::write(secrets.path().join("token"), "t0p").expect("a file");
     let context = context_with(AddressPolicy::Anywhere, Some(secrets.path().to_owned()));
-    for (denial, is_good) in [("401 Unauthorized", true), ("302 Found", false)] {
+    for denial in ["401 Unauthorized", "302 Found"] {
         let server = start_server(move |request| {
             if request.starts_with("GET /page") {
                 ok_with(b"ok", "")
@@ -261,6 +261,6 @@ async fn new_probe_with_a_token_follows_redirects_only_if_they_cannot_hide_a_rej
 
         let (_, samples) = look(&context, "", &typed).await;
 
-        assert_eq!(samples[0].failure.is_none(), is_good, "{denial}: {samples:?}");
+        assert!(samples[0].failure.is_some(), "{denial}: {samples:?}");
     }
 }
