@@ -35,11 +35,15 @@ pub(crate) async fn test(api: &mut Api, name: String, format: Format) -> Outcome
             lines.push("the service has queued the notification: check that it arrived".to_owned());
         }
         if !reply.error.is_empty() {
-            let whose =
-                if reply.accepted { "but some replicas or recipients did not: " } else { "" };
+            let whose = if reply.accepted {
+                "but some replicas or recipients did not get it: "
+            } else {
+                ""
+            };
             lines.push(format!("{whose}{}", reply.error));
         }
         lines
     });
-    Ok(if reply.accepted { ExitCode::SUCCESS } else { ExitCode::from(exit::NO) })
+    let has_worked = reply.accepted && reply.error.is_empty();
+    Ok(if has_worked { ExitCode::SUCCESS } else { ExitCode::from(exit::NO) })
 }

@@ -300,7 +300,7 @@ fn mail_goes_to_the_recipients_that_the_server_accepts() {
     cluster.client.apply(dir.path(), &receivers.concat());
 
     for (name, code, why) in [
-        ("one", 0, "gone@example.com: the mail server returned 550 5.1.1 no such user"),
+        ("one", 1, "gone@example.com: the mail server returned 550 5.1.1 no such user"),
         ("none", 1, "gone@example.com: the mail server returned 550"),
         ("wrong", 1, "the mail server returned 535 5.7.8 wrong password"),
         ("no-ca", 1, "the mail server cannot be used: "),

@@ -12,6 +12,7 @@ use probity_proto::v1::*;
 
 use super::parts::{Parts, reasons};
 use super::{clock, copies, doubt, down, overload, warning, zones};
+use crate::alerting::alerts::catalog::ALL_RECEIVERS;
 use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::built_in::blind::lacks_network;
 use crate::alerting::outages::outage::{self, Outage};
@@ -37,6 +38,7 @@ pub fn subject(episode: &EpisodeRecord) -> String {
         AlertSource::Slo(name) => service.map_or(name, String::as_str).to_owned(),
         AlertSource::Probe { probe, target: "" } => shown.unwrap_or(probe).to_owned(),
         AlertSource::Probe { probe, target } => format!("{} ({target})", shown.unwrap_or(probe)),
+        AlertSource::Receiver(ALL_RECEIVERS) => "unrouted pages".to_owned(),
         source => source.label().1.to_owned(),
     }
 }
