@@ -24,7 +24,7 @@ use super::{
     fault_periods, impossible, late_counts, overlap, packing, partial, policy, recount, unit,
 };
 use crate::maintenance;
-use crate::state::{State, slos};
+use crate::state::{Rule, State, slos};
 use crate::table::path_key;
 
 /// The step that is fine enough for points before [`Wanted::fine_since_us`].
@@ -246,6 +246,9 @@ pub(crate) fn put(state: &mut State, key: &str, counts: &ObjectiveCounts) {
     let points = informative(ledger, counts);
     let found = slos::find(state, &ledger.namespace, &ledger.slo);
     let needed_us = found.and_then(|(_, spec)| since_us(state, ledger, spec)).unwrap_or(0);
+    let is_rechecked = counts.is_rechecked && state.follows(Rule::RecheckedLabels);
+    // Such a finding is dated so that the next read without it ends it.
+    let brevity_us = if is_rechecked { impossible::KEPT_US } else { 0 };
     let Some(feed) = state.ledgers.get_mut(key).and_then(|l| l.feed.as_mut()) else { return };
     if points.is_empty() {
         return feed.error.clone_from(&counts.error);
@@ -254,7 +257,7 @@ pub(crate) fn put(state: &mut State, key: &str, counts: &ObjectiveCounts) {
         feed.error.clone_from(&counts.error);
         feed.warning.clone_from(&counts.warning);
         feed.late_us = counts.late_us;
-        impossible::note(feed, counts, time.until_us);
+        impossible::note(feed, counts, time.until_us - brevity_us);
     }
     feed.counting = counts.counting;
     partial::note(feed, time, &counts.partial);

@@ -7,7 +7,7 @@ use probity_proto::v1::{Feed, LedgerRecord, ObjectiveCounts};
 /// The start of the reason that [`of`] gives.
 pub(crate) const IMPOSSIBLE: &str = "the counts cannot be right";
 /// Only some reads are long enough to show it, and an outage can hide a surplus for a while.
-const KEPT_US: i64 = HOUR_US;
+pub(super) const KEPT_US: i64 = HOUR_US;
 
 /// Notes the newest read, which ends at `until_us`.
 pub(super) fn note(feed: &mut Feed, counts: &ObjectiveCounts, until_us: i64) {

@@ -102,4 +102,8 @@ rules! {
     WorstBudget = 8;
     /// A namespace needs a grant, or an `.allow` file, for each use of a secret.
     Grants = 8;
+    /// A missing label stops counting as impossible data with the first read that finds it.
+    RecheckedLabels = 8;
+    /// A drill can show a DNS probe other answers if the probe demands only their type.
+    DrillsOfRecordType = 8;
 }

@@ -87,6 +87,7 @@ pub(super) async fn read(
     }
     let mut shared = empty_counts(objective, range);
     describe(&reader, &piece, grid, &mut shared).await.map_err(|f| f.text)?;
+    shared.is_rechecked = hints.labels.error.as_ref() == Some(&shared.impossible);
     // A rate is the mean of its window.
     shared.late_us += (window_s * SECOND_US / 2) as u64;
     hints.open_from_us = Some(reader.remarks.series_end_us.unwrap_or(range.until_us - LATE_US_MAX));
