@@ -72,6 +72,15 @@ pub fn uses_tls(kind: &Kind) -> bool {
     kind.description().tls_use().with_drilled_server
 }
 
+/// A check for [`modes`] in which a demand for the type of a DNS record is not an obstacle.
+pub fn without_type_pattern(spec: &CheckSpec) -> CheckSpec {
+    let mut shown = spec.clone();
+    if let Some(Kind::Dns(dns)) = shown.kind.as_mut().and_then(|kind| kind.kind.as_mut()) {
+        dns.remove_type_pattern();
+    }
+    shown
+}
+
 fn obstacle(mode: DrillMode, spec: &CheckSpec, kind: &Kind) -> Option<DrillObstacle> {
     use DrillMode::{DnsFailure, WrongAddress};
     if spec.invert {

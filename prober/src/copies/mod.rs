@@ -73,7 +73,8 @@ impl Copies {
             let healthy = self.show(spec, mode, info).await?;
             return Ok(self.run_real(spec, info).await.unwrap_or(healthy));
         }
-        let listed = drill_mode::modes(spec).into_iter().find(|(listed, _)| *listed == mode);
+        let shown = drill_mode::without_type_pattern(spec);
+        let listed = drill_mode::modes(&shown).into_iter().find(|(listed, _)| *listed == mode);
         if let Some(obstacle) = listed.map_or(Some(DrillObstacle::Unspecified), |(_, found)| found)
         {
             return Err(Failure::new(Reason::Unsupported, obstacle.describe()));

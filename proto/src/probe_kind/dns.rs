@@ -3,7 +3,7 @@
 use super::description::{
     Address, Description, Drill, Facts, Form, PortProtocol, Suggestion, Template, TlsUse,
 };
-use crate::v1::{DnsCheck, DnsTransport, DrillMode, DrillObstacle};
+use crate::v1::{DnsCheck, DnsTransport, DrillMode, DrillObstacle, RecordPatterns};
 
 impl Description for DnsCheck {
     fn facts() -> Facts {
@@ -83,6 +83,19 @@ impl DnsCheck {
     /// Whether the first query is a datagram.
     pub fn asks_over_udp(&self) -> bool {
         !self.tcp && self.transport() == DnsTransport::Udp
+    }
+
+    /// Removes a pattern that demands only the queried type, which any wrong address has too.
+    pub(crate) fn remove_type_pattern(&mut self) {
+        let start = format!("\t({}|TYPE", self.record_type);
+        let is_of_type = |records: &mut RecordPatterns| {
+            let mut others = records.clone();
+            let patterns = std::mem::take(&mut others.fail_if_none_matches);
+            others == RecordPatterns::default() && patterns.iter().all(|p| p.starts_with(&start))
+        };
+        if let Some(answer) = self.expect.as_mut().and_then(|expect| expect.answer.as_mut()) {
+            answer.records.take_if(is_of_type);
+        }
     }
 
     fn needs_real_records(&self) -> bool {

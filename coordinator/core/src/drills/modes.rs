@@ -23,7 +23,12 @@ pub(super) fn choose(state: &State, drill: &mut DrillRecord, spec: &CheckSpec) {
         outcome: obstacle.map(|obstacle| Outcome::Obstacle(obstacle as i32)),
         ..DrillFinding::default()
     };
-    drill.findings = drill_mode::modes(spec).into_iter().map(finding).collect();
+    let shown = if state.follows(Rule::DrillsOfRecordType) {
+        drill_mode::without_type_pattern(spec)
+    } else {
+        spec.clone()
+    };
+    drill.findings = drill_mode::modes(&shown).into_iter().map(finding).collect();
     drill.findings.extend(one_zone(state, drill, spec));
     let Some(probe) = probe_of(state, drill) else { return };
     let is_lookup = |f: &DrillFinding| f.mode() == DrillMode::DnsFailure && f.outcome.is_none();
