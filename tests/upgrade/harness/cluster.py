@@ -82,6 +82,7 @@ class Cluster(Launcher):
         config: Json = {
             "coordinators": self.servers().split(","),
             "labels": {"zone": f"z{PROBERS.index(name) + 1}"},
+            "secretsDir": "secrets",
             # These two self-checks would send packets beyond loopback.
             "selfCheck": {"route": False, "resolver": False},
         }

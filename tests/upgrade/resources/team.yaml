@@ -1,13 +1,13 @@
 # A team that shares its secrets with others. The harness replaces the words in capitals.
 apiVersion: probity/v1
 kind: Receiver
-metadata: {name: pager, namespace: NAME}
+metadata: {name: team-pager, namespace: NAME}
 spec: {webhook: {url: {secretRef: pager-url}, auth: {bearer: {secretRef: by-hosts}}}}
 ---
 apiVersion: probity/v1
 kind: Route
 metadata: {name: pages, namespace: NAME}
-spec: {match: {severity: page}, receivers: [pager]}
+spec: {match: {severity: page}, receivers: [team-pager]}
 ---
 apiVersion: probity/v1
 kind: Probe

@@ -88,7 +88,7 @@ fn http_proxies_and_authentication() {
     check_kind(
         "http",
         "proxy: {url: 'http://me:pw@p:1'}",
-        &["2:21: spec.http.proxy.url: invalid proxy URL \"http://me:pw@p:1\": expected \
+        &["2:21: spec.http.proxy.url: invalid proxy URL \"http://me:[secret]@p:1\": expected \
              http://host:port or socks5://host:port (set username and password separately)"],
     );
     let said = problems("target: http://me:pw@a.test:1/\nhttp: {}");
