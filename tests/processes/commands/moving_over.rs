@@ -83,19 +83,6 @@ fn directory_of_gatus_is_imported_and_a_loss_fails_the_command() {
 }
 
 #[test]
-fn add_writes_nothing_if_its_server_does_not_respond() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let files = dir.path().join("monitoring");
-    let silent = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
-    let address = silent.local_addr().expect("its address").to_string();
-
-    let done = run(&["add", &address, "--server", &address, "--dir", &files.to_string_lossy()]);
-
-    assert!(done.err.contains("which names are taken"), "{done:?}");
-    assert!(!files.exists());
-}
-
-#[test]
 fn file_of_gatus_is_not_taken_for_a_list_of_targets() {
     let dir = tempfile::tempdir().expect("a directory");
     let file = write(dir.path(), "g.yaml", "endpoints: [{conditions: [a]}]");

@@ -80,7 +80,7 @@ pub(crate) async fn run(args: AddArgs, global: &Global) -> Outcome {
         address_policy: AddressPolicy::Anywhere,
         is_one_host,
         zone: up.as_ref().and_then(|up| up.zone.clone()),
-        stored: find_stored(&args, secrets_dir, global).await?,
+        stored: find_stored(secrets_dir, global).await?,
         flags: Some(flags),
     };
     let added = write_files(&args.new, &surroundings).await?;
@@ -171,39 +171,23 @@ fn next_step(dir: &Path, up: Option<&LocalFiles>) -> String {
     }
 }
 
-/// Takes the list of the `up` in this directory, or else asks the server. Fails if a server
-/// does not respond, unless the user has chosen the only new name.
-async fn find_stored(
-    args: &AddArgs,
-    secrets_dir: &Path,
-    global: &Global,
-) -> Result<Vec<Stored>, Fail> {
+/// Takes the list of the `up` in this directory, or else asks the server.
+async fn find_stored(secrets_dir: &Path, global: &Global) -> Result<Vec<Stored>, Fail> {
     let names_server = Contexts::load()?.name_server(global);
     let secrets_dir = LocalFiles::find().map_or(secrets_dir.to_owned(), |up| up.secrets_dir);
     let data_dir = secrets_dir.parent().unwrap_or(&secrets_dir);
     if !names_server && let Some(all) = stored::read(data_dir) {
         return Ok(all);
     }
-    let has_server = names_server || LocalUp::find().is_some();
-    if has_server || data_dir.join("coordinator").exists() {
+    if names_server || data_dir.join("coordinator").exists() || LocalUp::find().is_some() {
         let fetch = async { stored::fetch(Api::new(&Settings::resolve(global)?)?).await };
         if let Ok(Ok(all)) = tokio::time::timeout(SERVER_TIMEOUT, fetch).await {
             return Ok(all);
         }
-        let derives_names = args.name.is_none() || !args.new.notify.is_empty();
-        if has_server && derives_names {
-            return Err(Fail::no(
-                "cannot ask the server which names are taken, so a new file could replace a \
-                 resource: check the connection with `probity status`, or name the probe with \
-                 --name",
-            ));
-        }
-        if derives_names {
-            print_err!(
-                "warning: the stopped `up` has no list of its names, and a file replaces the \
-                 resource of its name: start it, and compare them with `probity diff`"
-            );
-        }
+        print_err!(
+            "warning: cannot ask the server which names are taken, and a file replaces the \
+             resource of its name: compare them with `probity diff`"
+        );
     }
     let nearby = possible_data_dirs().filter_map(|dir| stored::read(&dir)).flatten();
     Ok(nearby.map(|one| Stored::named(&one.name)).collect())
