@@ -19,7 +19,7 @@ impl SecretUses {
     }
 
     /// The same for secrets with this standing. A kept use is not limited in where it passes a
-    /// [`LaterCapture`] on, because it could do so when it was stored.
+    /// later capture on, because it could do so when it was stored.
     pub fn of_check_as(check: &CheckSpec, standing: Standing) -> SecretUses {
         let lookups = check.net.as_deref().map(Setting::of_net).unwrap_or_default();
         let mut list = List { uses: SecretUses::default(), lookups, standing };

@@ -26,7 +26,7 @@ pub struct Spent {
     pub is_estimated: bool,
 }
 
-/// Like [`burn::budget_spent_ppm`], but with the worst case for the start of the window.
+/// Like `budget_spent_ppm`, but with the worst case for the start of the window.
 pub fn budget_spent_at_most(state: &State, namespace: &str, name: &str) -> Option<Spent> {
     let usual_ppm = burn::budget_spent_ppm(state, namespace, name)?;
     let (record, slo) = burn::with_ledger(state, namespace, name)?;
