@@ -86,7 +86,10 @@ fn each_time_of_a_schedule_is_started_or_skipped_once() {
     let cases: [Case; 6] = [
         (|_| {}, "started outage-1"),
         (open_incident, "skipped: incident 1 was open"),
-        (spend_budget, "SLO shop had 97.6% of its budget left, and the schedule needs 99%"),
+        (
+            spend_budget,
+            "SLO shop had at least 97.6% of its budget left, but the schedule needs 99%",
+        ),
         (|shop| shop.world.pass(601 * S), "skipped: no leader could start it"),
         (revoke, "skipped: ops asked for it, and was revoked since"),
         (|shop| _ = shop.world.apply(Op::SetHalt(SetHalt::default())), "skipped: halted by ops"),

@@ -1,10 +1,12 @@
 //! Predicts when an error budget is used up. Alerts, pages and the API all show this one time.
+//!
+//! The prediction starts from the worse bound of an estimated budget, as each shown figure does.
 
 use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::*;
 
 use super::buckets::{self, scaled};
-use super::{bad_runs, budget, burn, counts_runs, find, recency};
+use super::{bad_runs, budget, burn, counts_runs, find, recency, window_start};
 use crate::checks;
 use crate::state::State;
 use crate::table::path_key;
@@ -32,6 +34,12 @@ pub fn budget_gone_at_us(state: &State, namespace: &str, name: &str) -> Option<i
     (!is_renewed).then_some(gone_us)
 }
 
+/// The share of the budget that is certainly left. `None` if the budget may be spent.
+fn least_left_ppm(state: &State, ledger: &LedgerRecord) -> Option<u64> {
+    let spent = window_start::budget_spent_at_most(state, &ledger.namespace, &ledger.slo)?;
+    1_000_000u64.checked_sub(spent.ppm).filter(|left| *left > 0)
+}
+
 /// Measures the rate over the newest points that spend more than their share of the budget.
 fn of_points(state: &State, ledger: &LedgerRecord, slo: &SloSpec) -> Option<i64> {
     let end_us = ledger.feed.as_ref()?.data_until_us;
@@ -41,18 +49,16 @@ fn of_points(state: &State, ledger: &LedgerRecord, slo: &SloSpec) -> Option<i64>
     // The outage began somewhere within its first point.
     failing.truncate(failing.len().saturating_sub(1).max(1));
     let (bad, for_us) = failing.iter().fold((0, 0), |sum, b| (sum.0 + b.bad, sum.1 + b.planned));
-    let spent_ppm = burn::budget_spent_ppm(state, &ledger.namespace, &ledger.slo)?;
-    let left_ppm = 1_000_000u64.checked_sub(spent_ppm).filter(|left| *left > 0)?;
     if bad == 0 || recency::is_missing(state, ledger, slo) {
         return None;
     }
+    let left_ppm = least_left_ppm(state, ledger)?;
     let allowed = budget::allowed_of(burn::whole(state, ledger, slo)?, slo.target_ppm);
     let lasts_us = scaled(for_us, scaled(allowed, left_ppm, 1_000_000), bad);
     Some(end_us.saturating_add_unsigned(lasts_us))
 }
 
 fn of_runs(state: &State, ledger: &LedgerRecord, slo: &SloSpec) -> Option<i64> {
-    let (namespace, name) = (ledger.namespace.as_str(), ledger.slo.as_str());
     let newest = ledger.outages.last()?;
     let width_us = ledger.series.first()?.width_us;
     let window_us = width_us * RECENT_BUCKETS;
@@ -61,7 +67,7 @@ fn of_runs(state: &State, ledger: &LedgerRecord, slo: &SloSpec) -> Option<i64> {
         true => *newest,
         false => bad_runs::explaining(&ledger.outages, recent.bad)?,
     };
-    let check = checks::records_of_probe(state, namespace, &slo.probe).next()?;
+    let check = checks::records_of_probe(state, &ledger.namespace, &slo.probe).next()?;
     let timeout_us = check.spec.as_ref()?.longest_us();
     if bad_runs::is_over(&outage) || bad_runs::is_stale(&outage, timeout_us, state.now()) {
         return None;
@@ -72,8 +78,7 @@ fn of_runs(state: &State, ledger: &LedgerRecord, slo: &SloSpec) -> Option<i64> {
         true => (outage.bad, outage.good_between),
         false => (recent.bad, recent.good),
     };
-    let spent_ppm = burn::budget_spent_ppm(state, namespace, name)?;
-    let left_ppm = 1_000_000u64.checked_sub(spent_ppm).filter(|left| *left > 0)?;
+    let left_ppm = least_left_ppm(state, ledger)?;
     if bad < BAD_RUNS_MIN || bad <= budget::allowed_of(bad + good, slo.target_ppm) {
         return None;
     }

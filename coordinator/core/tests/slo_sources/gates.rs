@@ -61,13 +61,31 @@ fn worst_case_of_runs_counts_the_hour_in_which_the_window_begins() {
 }
 
 #[test]
+fn forecast_starts_from_the_worse_bound() {
+    let mut world = outage_in_the_first_hour(probity_core::COMMAND_VERSION);
+    let mut fail_for = |minutes: u32| {
+        for _ in 0..minutes {
+            world.pass(MINUTE);
+            world.report("default/site", "p0", Reason::ConnectRefused);
+        }
+        slo::budget_gone_at_us(&world.state, "default", "web").map(|at_us| at_us - world.time_us)
+    };
+
+    // The budget is 14.4 minutes, of which the first hour may have spent 10.
+    let left_us = fail_for(3).expect("a forecast");
+
+    assert!(left_us < 3 * MINUTE, "{left_us}");
+    assert_eq!(fail_for(3), None, "the budget may be spent");
+}
+
+#[test]
 fn schedule_decides_by_the_worse_bound_from_command_version_8() {
     for (version, is_skipped) in [(7, false), (8, true)] {
         let mut world = outage_in_the_first_hour(version);
 
         let result = launch(&mut world, 500_000);
 
-        assert_eq!(result.contains("of its budget left"), is_skipped, "{version}: {result}");
+        assert_eq!(result.contains("had at least"), is_skipped, "{version}: {result}");
     }
 }
 

@@ -176,6 +176,8 @@ fn shares(slo: &Slo, spenders: &[Spender<'_>]) -> Html {
     let named = spenders.iter().map(|s| (s.share, s.class(), s.letter.to_string()));
     let other = (spent - spenders.iter().map(|s| s.share).sum::<f64>()).max(0.0);
     let label = format!("{}{} left", probity_api::AtLeast(slo.budget.estimated), percent(left));
+    let bound = if slo.budget.estimated { "at most " } else { "" };
+    let summary = format!("{bound}{} of the budget is spent", percent(spent));
     let rest = [(other, "al", String::new()), (left, "lf", label)];
     let mut end = 0.0;
     let parts = named.chain(rest).map(|(share, class, text)| {
@@ -184,7 +186,7 @@ fn shares(slo: &Slo, spenders: &[Spender<'_>]) -> Html {
         (end - width, width, class, text)
     });
     html! {
-        svg.spent height="26" role="img" aria-label={ (percent(spent)) " of the budget is spent" } {
+        svg.spent height="26" role="img" aria-label=(summary) {
             @for (x, width, class, text) in parts {
                 rect class=(class) x=(pc(x)) width=(pc(width)) height="26" {}
                 @if width > 0.01 + 0.022 * text.len() as f64 {

@@ -67,6 +67,11 @@ pub struct SloPage {
     pub periods: List<Compliance>,
 }
 
+/// The words after the time at which an estimated budget is gone.
+fn earliest(slo: &Slo) -> &'static str {
+    if slo.budget.estimated { " at the earliest" } else { "" }
+}
+
 /// What is left of a budget, and for how long: `31 % left, gone at 03:26`.
 pub(crate) fn outlook(slo: &Slo, now: Now<'_>) -> Html {
     html! {
@@ -76,7 +81,9 @@ pub(crate) fn outlook(slo: &Slo, now: Now<'_>) -> Html {
             Some(_) if slo.budget.estimated => "possibly nothing left",
             Some(_) => "nothing left",
         }
-        @if let Some(at) = slo.gone_at(now.at) { ", gone at " (moment(at, now)) }
+        @if let Some(at) = slo.gone_at(now.at) {
+            ", gone at " (moment(at, now)) (earliest(slo))
+        }
     }
 }
 
@@ -119,9 +126,10 @@ fn head(view: &SloPage, now: Now<'_>) -> Head {
         _ if status.is_spent() => format!("The budget of {name} is spent."),
         (Some(_), None) => format!("{name} has {} of its budget left.", left_share(status)),
         (Some(_), Some(at)) => format!(
-            "{name} has {} of its budget left. At this rate it is gone at {}.",
+            "{name} has {} of its budget left. At this rate it is gone at {}{}.",
             left_share(status),
-            moment(at, now)
+            moment(at, now),
+            earliest(status)
         ),
     };
     let firing: Vec<&str> =

@@ -335,12 +335,15 @@ fn budget(state: &State, episode: &EpisodeRecord, zone: LocalTime<'_>) -> Option
     let (_, spec) = slo::find(state, namespace, name)?;
     let window =
         if spec.calendar.is_some() { "period's".to_owned() } else { duration(spec.window_us) };
-    if slo::budget_spent_ppm(state, namespace, name)? >= 1_000_000 {
-        return Some(format!("the {window} budget is spent"));
+    let spent = slo::budget_spent_at_most(state, namespace, name)?;
+    if spent.ppm >= 1_000_000 {
+        let verb = if spent.is_estimated { "may be" } else { "is" };
+        return Some(format!("the {window} budget {verb} spent"));
     }
     let (gone_us, now) = (slo::budget_gone_at_us(state, namespace, name)?, state.now());
     let (left, at) = (duration((gone_us - now).max(0) as u64), clock::moment(state, zone, gone_us));
-    Some(format!("at the present rate the {window} budget is gone in {left}, at {at}"))
+    let bound = if spent.is_estimated { " at the earliest" } else { "" };
+    Some(format!("at the present rate the {window} budget is gone in {left}{bound}, at {at}"))
 }
 
 fn blind(namespace: &str, Blind { checks, examples, .. }: &Blind) -> Parts {

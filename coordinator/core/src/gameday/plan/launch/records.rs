@@ -95,8 +95,9 @@ pub fn describe(attempt: &LaunchAttempt) -> String {
     match attempt.outcome() {
         LaunchOutcome::Started => format!("started {subject}"),
         LaunchOutcome::IncidentOpen => format!("skipped: incident {subject} was open"),
+        // The gate has stored the worse bound of the budget.
         LaunchOutcome::BudgetLow => format!(
-            "skipped: SLO {subject} had {} of its budget left, and the schedule needs {}",
+            "skipped: SLO {subject} had at least {} of its budget left, but the schedule needs {}",
             percent(attempt.left_ppm),
             percent(attempt.needed_ppm)
         ),
