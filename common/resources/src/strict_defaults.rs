@@ -11,7 +11,7 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::{DnsCheck, ProbeSpec, Resource};
 use serde_json::Value;
 
-use crate::kinds::probe::{expect_record, fail_on_skips, fails_on_skips};
+use crate::kinds::probe::{expect_record, fail_on_skips, fails_on_skips, leaves_records_open};
 use crate::made_nodes::value_at;
 use crate::oddity::Oddity;
 
@@ -22,6 +22,8 @@ pub enum StrictDefault {
     JourneySkip,
     /// A DNS probe without `expect` needs a record of the queried type.
     DnsRecord,
+    /// So does one whose `expect` has only flags, a size or `NOERROR`.
+    DnsRecordBesideFlags,
 }
 
 impl StrictDefault {
@@ -29,15 +31,25 @@ impl StrictDefault {
     pub fn lacked_by(resource: &Resource) -> Option<StrictDefault> {
         let Some(Spec::Probe(probe)) = &resource.spec else { return None };
         let kind = probe.kind.as_ref()?.kind.as_ref()?;
+        let is_written = |pointer: &str| {
+            let document: Value = serde_json::from_str(&resource.document_json).ok()?;
+            Some(document.pointer(pointer).is_some_and(|value| !value.is_null()))
+        };
         if let Kind::Dns(dns) = kind {
             // An inverted probe fails on every response.
-            return (dns.expect.is_none() && !probe.invert).then_some(StrictDefault::DnsRecord);
+            if probe.invert {
+                return None;
+            }
+            let Some(expect) = &dns.expect else { return Some(StrictDefault::DnsRecord) };
+            // Only the document shows `minAnswers: 0`.
+            let is_open =
+                leaves_records_open(dns, expect) && !is_written("/spec/dns/expect/minAnswers")?;
+            return is_open.then_some(StrictDefault::DnsRecordBesideFlags);
         }
         if !matches!(kind, Kind::Browser(_)) || fails_on_skips(probe) {
             return None;
         }
-        let document: Value = serde_json::from_str(&resource.document_json).ok()?;
-        document["spec"]["browser"]["allowSkips"].is_null().then_some(StrictDefault::JourneySkip)
+        (!is_written("/spec/browser/allowSkips")?).then_some(StrictDefault::JourneySkip)
     }
 
     /// Adds the default that a resource lacks, unless its `document` asks for the legacy defaults.
@@ -49,9 +61,10 @@ impl StrictDefault {
         let Some(Spec::Probe(probe)) = &mut resource.spec else { return None };
         match lacked {
             StrictDefault::JourneySkip => fail_on_skips(probe),
-            StrictDefault::DnsRecord => {
+            StrictDefault::DnsRecord | StrictDefault::DnsRecordBesideFlags => {
                 let dns = dns_of(probe)?;
-                dns.expect = Some(Box::new(expect_record(&dns.record_type)));
+                let answer = expect_record(&dns.record_type).answer;
+                dns.expect.get_or_insert_default().answer = answer;
             }
         }
         Some(lacked)
@@ -67,6 +80,11 @@ impl StrictDefault {
             StrictDefault::DnsRecord => {
                 if let Some(dns) = dns_of(probe) {
                     dns.expect = None;
+                }
+            }
+            StrictDefault::DnsRecordBesideFlags => {
+                if let Some(expect) = dns_of(probe).and_then(|dns| dns.expect.as_mut()) {
+                    expect.answer = None;
                 }
             }
         }

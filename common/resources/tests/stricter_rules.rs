@@ -44,3 +44,47 @@ fn assertion_that_cannot_fail_is_rejected_in_a_new_probe() {
         assert_eq!(problems.len(), expected, "{assertion}: {problems:?}");
     }
 }
+
+#[test]
+fn empty_assertion_is_rejected_in_a_new_probe() {
+    for kind in [
+        "http: {url: 'http://a.test/', expect: {body: [{contains: TEXT}]}}",
+        "http: {url: 'http://a.test/', expect: {body: [{matches: TEXT}]}}",
+        "http: {url: 'http://a.test/', expect: {body: [{jsonPath: $.a, matches: TEXT}]}}",
+        "http: {url: 'http://a.test/', expect: {headers: [{name: a, contains: TEXT}]}}",
+        "http: {url: 'http://a.test/', expect: {headers: [{name: a, matches: TEXT}]}}",
+        "target: 'a.test:1', tcp: {expect: TEXT}",
+        "target: 'a.test:1', tcp: {dialogue: [{expect: TEXT}]}",
+        "target: 'a.test:1', tcp: {lines: [{expect: TEXT, send: a}]}",
+        "target: 'a.test:1', udp: {expect: TEXT}",
+        "target: 'ws://a.test/', websocket: {expect: TEXT}",
+        "target: 'ws://a.test/', websocket: {dialogue: [{expect: TEXT}]}",
+        "target: 10.0.0.1, dns: {name: a.test, expect: {answer: {matches: [TEXT]}}}",
+    ] {
+        let count = |text: &str| probe(&kind.replace("TEXT", text)).problems_if_new().len();
+
+        assert_eq!([count("''"), count("ok")], [1, 0], "{kind}");
+    }
+}
+
+#[test]
+fn dns_probe_with_only_flags_needs_a_record_unless_it_expects_none() {
+    for (fields, needs_record) in [
+        ("expect: {flags: {aa: true}}", true),
+        ("expect: {flags: {aa: false}}", true),
+        ("expect: {rcodes: [noerror], maxSize: 512}", true),
+        ("expect: {flags: {aa: false}}, recursion: false", false),
+        ("expect: {flags: {tc: true}}", false),
+        ("expect: {flags: {aa: true}, rcodes: [NOERROR, NXDOMAIN]}", false),
+        ("expect: {flags: {aa: true}, minAnswers: 0}", false),
+        ("expect: {authority: {minCount: 1}}", false),
+    ] {
+        let mut new = probe(&format!("target: 10.0.0.1, dns: {{name: a.test, {fields}}}"));
+        let expected = needs_record.then_some(StrictDefault::DnsRecordBesideFlags);
+
+        assert_eq!(new.strict_default(), expected, "{fields}");
+        assert_eq!(StrictDefault::lacked_by(&new.resource), None, "{fields}");
+        new.remove_strict_default();
+        assert_eq!(StrictDefault::lacked_by(&new.resource), expected, "{fields}");
+    }
+}

@@ -63,7 +63,10 @@ fn address_family_without_a_route_is_skipped() {
             ("localhost".to_owned(), "icmp: {}"),
             ("localhost".to_owned(), "icmp: {trace: true}"),
             (format!("localhost:{port}"), "udp: {send: hello}"),
-            (format!("localhost:{port}"), "dns: {name: a.example, expect: {rcodes: [NOERROR]}}"),
+            (
+                format!("localhost:{port}"),
+                "dns: {name: a.example, expect: {answer: {minCount: 0}}}",
+            ),
         ] {
             let result = probe_in(&context, &format!("target: {target}\n{kind}")).await;
             assert_reason(&result, Reason::Good);

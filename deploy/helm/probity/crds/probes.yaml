@@ -290,7 +290,7 @@ spec:
                         type: integer
                     x-kubernetes-preserve-unknown-fields: true
                   expect:
-                    description: "Requirements for a good response. Without any, the answer must have a record of the queried type; answer: {minCount: 0} allows an empty answer."
+                    description: "Requirements for a good response. Without any on records, the answer must have a record of the queried type; answer: {minCount: 0} allows an empty answer."
                     nullable: true
                     properties:
                       additional:

@@ -244,7 +244,8 @@ impl Conversion<'_> {
             Kind::Dns => {
                 let dns = required(node, "dns")?;
                 self.ignore_other_keys(dns, "query-name query-type");
-                let mut expect = json!({"rcodes": expected.codes});
+                // Gatus accepts an answer without records.
+                let mut expect = json!({"rcodes": expected.codes, "answer": {"minCount": 0}});
                 let patterns =
                     [("matches", &expected.matches), ("notMatches", &expected.not_matches)];
                 for (key, patterns) in patterns.into_iter().filter(|(_, all)| !all.is_empty()) {

@@ -42,6 +42,18 @@ pub fn regex(text: &str) -> Result<String, String> {
     patterns::compile(text, text).map(|_| text.to_owned())
 }
 
+/// A text or a pattern that a response must have. Every response has an empty one.
+pub(super) fn demanded(value: Type<String>) -> Type<String> {
+    value.then(|text, at, errors| {
+        if text.is_empty() {
+            let (path, place) = at.locate("");
+            let hint = "write what the response must have, or remove the assertion";
+            errors.add_if_new(&path, place, "is empty, so it matches everything", hint);
+        }
+        Some(text)
+    })
+}
+
 /// Returns how deeply the brackets in `text` are nested. For example, `[[a][b]]` has depth 2.
 fn depth(text: &str, opening: &str, closing: &str) -> usize {
     let (mut open, mut deepest) = (0usize, 0);
@@ -84,11 +96,11 @@ pub fn json_path(text: &str) -> Result<String, String> {
 fields! {
     pub(super) struct BodyFields {
         /// Text that the body must contain.
-        contains: Option<String> = text(),
+        contains: Option<String> = demanded(text()),
         /// Text that the body must not contain.
         not_contains: Option<String> = text(),
         /// Regular expression that the body must match; with jsonPath, the selected value.
-        matches: Option<String> = pattern(),
+        matches: Option<String> = demanded(pattern()),
         /// Regular expression that the body must not match.
         not_matches: Option<String> = pattern(),
         /// A JSON Schema that the body must fulfil. It cannot refer to other documents.
@@ -259,9 +271,9 @@ fields! {
         /// The value that the header must have.
         equals: Option<String> = text(),
         /// Text that the value must contain.
-        contains: Option<String> = text(),
+        contains: Option<String> = demanded(text()),
         /// Regular expression that the value must match.
-        matches: Option<String> = pattern(),
+        matches: Option<String> = demanded(pattern()),
         /// Regular expression that the value must not match.
         not_matches: Option<String> = pattern(),
         /// The response must have the header.

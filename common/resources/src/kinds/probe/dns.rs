@@ -4,6 +4,7 @@ use base64::Engine;
 use base64::engine::{GeneralPurpose, general_purpose};
 use probity_proto::v1::*;
 
+use super::assertion::demanded;
 use super::fields::target_or;
 use super::{dns_types, tls};
 use crate::define::*;
@@ -52,8 +53,8 @@ fields! {
         /// Validates the answer on the prober (RFC 4035). This needs additional queries to the same
         /// server, which must answer for the whole chain.
         dnssec: Option<DnssecValidation> = object(dnssec).switch(),
-        /// Requirements for a good response. Without any, the answer must have a record of the
-        /// queried type; answer: {minCount: 0} allows an empty answer.
+        /// Requirements for a good response. Without any on records, the answer must have a record
+        /// of the queried type; answer: {minCount: 0} allows an empty answer.
         expect: Option<DnsExpect> = object(expect),
     }
     rules [Rule::any_of(&["name", "server"], "is missing").at("name").hint(
@@ -233,7 +234,7 @@ fields! {
         /// A record of this type must be there. An alias alone does not count.
         has_type: Option<String> = parsed(dns_types::canonical_record_type, "A"),
         /// Regular expressions. Each must match at least one record.
-        matches: Vec<String> = list(pattern()),
+        matches: Vec<String> = list(demanded(pattern())),
         /// Regular expressions that no record may match.
         not_matches: Vec<String> = list(pattern()),
         /// Limits for the time to live of each record.
@@ -272,6 +273,20 @@ pub(crate) fn expect_record(record_type: &str) -> DnsExpect {
     let records = Some(of_type(record_type));
     let answer = DnsSectionExpect { min_count: 1, records, ..DnsSectionExpect::default() };
     DnsExpect { answer: Some(answer), ..DnsExpect::default() }
+}
+
+/// Whether a probe's `expect` neither says anything about records, nor implies an empty answer.
+pub(crate) fn leaves_records_open(dns: &DnsCheck, expect: &DnsExpect) -> bool {
+    let sections = [&expect.answer, &expect.authority, &expect.additional];
+    let checks_records = sections.iter().any(|section| section.is_some())
+        || expect.min_answers > 0
+        || !expect.answers.is_empty()
+        || !expect.same_serial_as.is_empty();
+    let is_clear = |flag: &str| expect.flags_clear.iter().any(|name| name == flag);
+    let is_referral = is_clear("aa") && (dns.no_recursion || is_clear("ra"));
+    let is_truncated = expect.flags_set.iter().any(|name| name == "tc");
+    let accepts_error = expect.rcodes.iter().any(|rcode| rcode != "NOERROR");
+    !(checks_records || is_referral || is_truncated || accepts_error)
 }
 
 /// Demands a type by a pattern for whole records, which the probers of all releases check.

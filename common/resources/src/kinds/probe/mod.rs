@@ -47,7 +47,7 @@ use crate::read::At;
 use alerts::AlertFields;
 pub(crate) use assertion::selects_one_value;
 pub use assertion::{json_path, regex};
-pub(crate) use dns::expect_record;
+pub(crate) use dns::{expect_record, leaves_records_open};
 pub use dns_types::{rcode_name, record_type_name, record_type_number};
 pub use domain::registered_name;
 pub use http::{

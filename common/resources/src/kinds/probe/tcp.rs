@@ -3,6 +3,7 @@
 use probity_proto::v1::tcp_step::Step;
 use probity_proto::v1::*;
 
+use super::assertion::demanded;
 use super::fields::{STEPS_MAX, target_or, uncaptured_expectations, undefined_captures};
 use super::tls;
 use crate::credentials::or_secret;
@@ -19,7 +20,7 @@ fields! {
         /// Text to send after connecting.
         send: String = or_secret(text()),
         /// Regular expression that the received data must match.
-        expect: String = pattern(),
+        expect: String = demanded(pattern()),
         /// Steps instead of send and expect. Later steps can use named groups of expect as
         /// $(captures.NAME).
         dialogue: Vec<StepFields> = list_of(0..=STEPS_MAX, "steps", object(as_written)),
@@ -57,7 +58,7 @@ fields! {
         /// Text to send.
         send: Option<String> = or_secret(text()),
         /// Regular expression that the received data must match.
-        expect: Option<String> = pattern(),
+        expect: Option<String> = demanded(pattern()),
         /// Continue with TLS.
         start_tls: bool = flag(),
     }
@@ -85,7 +86,7 @@ fn dialogue(steps: Vec<StepFields>, errors: &mut ValidationErrors) -> Vec<TcpSte
 fields! {
     struct LineFields {
         /// Lines are skipped until one matches this regular expression.
-        expect: String = pattern(),
+        expect: String = demanded(pattern()),
         /// Text that is then sent with a line feed. It may contain groups of the matched line as
         /// ${1} or ${name}.
         send: String = or_secret(text()),

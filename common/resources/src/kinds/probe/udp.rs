@@ -2,6 +2,7 @@
 
 use probity_proto::v1::UdpCheck;
 
+use super::assertion::demanded;
 use super::fields::{hex_bytes, target_or, text_bytes};
 use crate::credentials::or_secret;
 use crate::define::*;
@@ -16,7 +17,7 @@ fields! {
         send_hex: Vec<u8> = hex_bytes(),
         /// Regular expression that a response must match. Other responses are ignored. Without it,
         /// any response is good.
-        expect: String = pattern(),
+        expect: String = demanded(pattern()),
     }
     rules [Rule::excludes("sendHex", &["send"])]
 }

@@ -3,6 +3,7 @@
 use probity_proto::v1::web_socket_step::Step;
 use probity_proto::v1::*;
 
+use super::assertion::demanded;
 use super::fields::{STEPS_MAX, headers_with_secrets, hex_bytes, target_or, text_bytes};
 use super::tls;
 use crate::credentials::or_secret;
@@ -21,7 +22,7 @@ fields! {
         /// Text message to send.
         send: Option<Step> = or_secret(text()).map(Step::Send),
         /// Regular expression that a message must match. Other messages are ignored.
-        expect: Option<Step> = pattern().map(Step::Expect),
+        expect: Option<Step> = demanded(pattern()).map(Step::Expect),
         /// Steps instead of send and expect.
         dialogue: Vec<Step> = list_of(0..=STEPS_MAX, "steps", object(step).flatten()),
         /// Maximum size of a message. A larger one is bad.
@@ -54,7 +55,7 @@ fields! {
         /// Binary message to send, as hexadecimal digits.
         send_hex: Option<Step> = hex_bytes().map(Step::SendBinary),
         /// Regular expression that a message must match.
-        expect: Option<Step> = pattern().map(Step::Expect),
+        expect: Option<Step> = demanded(pattern()).map(Step::Expect),
         /// Send a ping, and wait for its pong.
         ping: bool = flag(),
     }
