@@ -75,6 +75,7 @@ impl Sandbox {
             state.put_prober(only_zone(real, &prober));
             state.voters.put(prober_state::assume_up(check.check.clone(), prober));
         }
+        state.index.grants.add_check(&check);
         state.checks.put(check);
         probe_alerts::follow_check(&mut state, &drill.check);
         add_fast_past(&mut state, &drill.check);

@@ -22,7 +22,8 @@ pub(super) fn keep_stored_uses(state: &mut State) {
         }
     }
     for grant in kept {
-        state.grants.put(GrantRecord { is_kept: true, at_us: state.now(), ..grant });
+        let at_us = state.now();
+        state.put_grant(GrantRecord { is_kept: true, at_us, ..grant });
     }
     for (key, source) in sources {
         if let Some(record) = state.discoveries.get_mut(&key) {

@@ -102,6 +102,10 @@ fn put(state: &mut State, fleet: &placement::Fleet, mut new: CheckRecord) {
     let verdict = new.verdict();
     // The pace may have changed, even to none.
     pace::replan(state, &check);
+    if let Some(old) = state.checks.get(&check) {
+        state.index.grants.remove_check(old);
+    }
+    state.index.grants.add_check(&new);
     state.checks.put(new);
     pace::replan(state, &check);
     // A job keeps its vote, because its next run may be a day away.
@@ -127,6 +131,7 @@ fn remove(state: &mut State, check: &str) {
     closing::end_all(state, check);
     // Outcomes that are still pending are counted when they arrive, or given up later.
     if let Some(record) = state.checks.remove(check) {
+        state.index.grants.remove_check(&record);
         retire(state, record);
     }
 

@@ -70,18 +70,15 @@ pub(super) fn give(
         prune(state, &op.put);
     }
     let secrets = BTreeSet::from_iter(added.iter().map(|new| (&*new.namespace, &*new.secret)));
-    for namespace in BTreeSet::from_iter(secrets.iter().map(|(namespace, _)| *namespace)) {
-        for check in state.checks.prefix(&key::prefix(&[namespace])) {
-            let rights = check.spec.as_ref().and_then(|spec| spec.secret_rights.as_ref());
-            let mut lacking = rights.into_iter().flat_map(|rights| &rights.not_given);
-            if lacking.any(|secret| secrets.contains(&(namespace, secret))) {
-                probes.insert((check.namespace.clone(), check.probe.clone()));
-            }
-        }
+    for (namespace, secret) in secrets {
+        let lacking = state.index.grants.checks_lacking(namespace, secret);
+        let checks = lacking.into_iter().filter_map(|check| state.checks.get(check));
+        probes.extend(checks.map(|check| (check.namespace.clone(), check.probe.clone())));
     }
     record_unchanged(state, command, op, &added);
     for grant in added {
-        state.grants.put(GrantRecord { actor: command.actor.clone(), at_us: state.now(), ..grant });
+        let at_us = state.now();
+        state.put_grant(GrantRecord { actor: command.actor.clone(), at_us, ..grant });
     }
     state.meta_mut().grant_revision += 1;
     probes
@@ -121,7 +118,7 @@ fn prune(state: &mut State, new: &[Resource]) {
     };
     let unused = state.grants.iter().filter(|grant| !is_used(grant));
     for key in Vec::from_iter(unused.map(Record::key)) {
-        state.grants.remove(&key);
+        state.remove_grant(&key);
     }
 }
 
@@ -141,7 +138,7 @@ pub(crate) fn revoke(
         return Err(refused(RefusalCode::NotFound, message));
     }
     for key in &keys {
-        state.grants.remove(key);
+        state.remove_grant(key);
     }
     state.meta_mut().grant_revision += 1;
     audit::record_in(state, command, namespace, "revoke", &format!("Grant/{name}"), "", "");

@@ -2,7 +2,7 @@
 //!
 //! A grant lets one namespace send one secret by one route. `resources/grants.rs` makes and revokes
 //! them. The host with the secret enforces the result, because only that host knows the secret's
-//! `.allow` file. A prober finds the result in its check, and a coordinator copies the table.
+//! `.allow` file. A prober finds the result in its check, and a coordinator in a copy.
 
 use std::collections::BTreeSet;
 
@@ -10,17 +10,18 @@ use probity_proto::key;
 use probity_proto::secret_uses::{Destinations, GrantedRoute, Origin, Standing, settings_permit};
 use probity_proto::v1::GrantRecord;
 
+use super::grant_index::SharedGrants;
 use super::{Rule, State};
-use crate::table::{Table, path_key};
+use crate::table::path_key;
 
 /// The grants of a state.
 #[derive(Debug, Clone, Copy)]
-pub struct Grants<'s>(Option<&'s Table<GrantRecord>>);
+pub struct Grants<'s>(Option<&'s SharedGrants>);
 
 /// The same for readers that must not wait for the state.
 #[derive(Debug, Clone)]
 pub struct GrantsCopy {
-    table: Option<Table<GrantRecord>>,
+    table: Option<SharedGrants>,
     revision: u64,
 }
 
@@ -56,7 +57,7 @@ impl GrantsCopy {
 impl<'s> Grants<'s> {
     /// The grants of this state.
     pub fn of(state: &'s State) -> Grants<'s> {
-        Grants(state.follows(Rule::Grants).then_some(&state.grants))
+        Grants(state.follows(Rule::Grants).then_some(&state.index.grants.all))
     }
 
     /// Whether the cluster's command version has grants. Until then, each use counts as kept.
@@ -92,8 +93,8 @@ impl<'s> Grants<'s> {
             let permits = |grant: &&GrantRecord| {
                 settings_permit(&BTreeSet::from_iter(grant.settings.iter().cloned()), settings)
             };
-            let to_server = table.prefix(&key::prefix(&[namespace, secret, server]));
-            to_server.filter(permits).map(of_grant).max()
+            let to_server = key::prefix(&[namespace, secret, server]);
+            table.prefix(&to_server).filter(permits).map(of_grant).max()
         };
         found.unwrap_or(Standing::NotGiven)
     }

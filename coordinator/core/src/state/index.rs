@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
+use super::grant_index::GrantIndex;
 use super::shares::Shares;
 use super::sizes::Sizes;
 use super::window_index::WindowIndex;
@@ -56,6 +57,8 @@ pub(crate) struct Index {
     pub(crate) game_days_until_us: i64,
     /// Finds maintenance windows by namespace, and by the time of their next change.
     pub(crate) windows: WindowIndex,
+    /// The grants, and the checks that lack one.
+    pub(crate) grants: GrantIndex,
 }
 
 impl Index {
@@ -96,13 +99,14 @@ impl Index {
         [count(&self.by_check), count(&self.by_prober), self.attention.len()]
     }
 
-    /// Whether all indexes are equal to those of `other`, ignoring the assignment indexes.
+    /// Whether all indexes are equal to those of `other`, except for assignments and grants.
     pub(crate) fn same_but_assignments(&self, other: &Index) -> bool {
         // Naming every field makes the compiler ask for a decision when a field is added.
         let Index {
             by_check: _,
             by_prober: _,
             attention: _,
+            grants: _,
             turns,
             requests,
             evaluations_due: judge,

@@ -6,6 +6,7 @@ pub(crate) mod desired_log;
 pub(crate) mod durations;
 pub mod events;
 pub(crate) mod facts;
+mod grant_index;
 pub(crate) mod grants;
 pub(crate) mod guarded;
 pub(crate) mod hosts;
@@ -462,6 +463,12 @@ impl State {
                 .for_each(|w| self.index.windows.add(w)),
             CheckAlertsRecord::TABLE => {
                 self.check_alerts.get(key).into_iter().for_each(|c| self.index.add_check_alerts(c))
+            }
+            CheckRecord::TABLE => {
+                self.checks.get(key).into_iter().for_each(|c| self.index.grants.add_check(c))
+            }
+            GrantRecord::TABLE => {
+                self.grants.get(key).into_iter().for_each(|g| self.index.grants.all.put(g.clone()))
             }
             GameDayRecord::TABLE => {
                 self.game_days.get(key).into_iter().for_each(|d| self.index.add_game_day(d))
