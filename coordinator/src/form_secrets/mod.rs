@@ -9,14 +9,11 @@ use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-use probity_coordinator_api as api;
+use probity_coordinator_node::Node;
 use probity_coordinator_node::tasks::run_blocking;
-use probity_coordinator_node::{Live, Node};
-use probity_core::State;
 use probity_proto::secret_uses::Destinations;
-use probity_proto::v1::Resource;
 use probity_rpc::allow_file::AllowFile;
-use tonic::{Code, Status};
+use tonic::Status;
 
 use crate::config::CoordinatorConfig;
 
@@ -32,15 +29,9 @@ pub(crate) fn new_name() -> String {
 }
 
 /// Whether [`new_name`] has given this name.
-pub(crate) fn is_own_name(name: &str) -> bool {
+fn is_own_name(name: &str) -> bool {
     let digits = name.strip_prefix(PREFIX).unwrap_or_default();
     digits.len() == DIGITS && digits.chars().all(|digit| digit.is_ascii_hexdigit())
-}
-
-/// Whether a change has certainly failed. After any other error, it may still be committed.
-pub(crate) fn is_final(error: &Status) -> bool {
-    use Code::{FailedPrecondition, InvalidArgument, NotFound, PermissionDenied};
-    [InvalidArgument, FailedPrecondition, NotFound, PermissionDenied].contains(&error.code())
 }
 
 /// A secret that is not stored yet. It lacks `Debug`, so that no log can print it.
@@ -88,7 +79,7 @@ impl SecretsDir {
         })
     }
 
-    pub(crate) async fn store(&self, secret: &NewSecret) -> Result<(), Status> {
+    async fn store(&self, secret: &NewSecret) -> Result<(), Status> {
         let path = self.0.join(&secret.name);
         let texts = [secret.allow.clone(), secret.value.clone()];
         let created = run_blocking(move || create(&path, texts)).await;
@@ -96,24 +87,6 @@ impl SecretsDir {
             Status::failed_precondition(format!("cannot write into secretsDir: {error}"))
         })
     }
-
-    /// Removes a secret and its `.allow` file. Returns whether that has worked.
-    pub(crate) async fn remove(&self, name: &str) -> bool {
-        let path = self.0.join(name);
-        let remove = move || {
-            std::fs::remove_file(&path)?;
-            std::fs::remove_file(path.with_extension("allow"))
-        };
-        run_blocking(remove).await.is_ok_and(|removed| removed.is_ok())
-    }
-}
-
-/// Whether any resource has this name in its document.
-pub(crate) async fn is_mentioned(node: &Node, secret: String) -> Result<bool, Status> {
-    let see = move |found: &mut bool, _: &State, _: &Live<'_>, resource: &Resource| {
-        *found |= resource.document_json.contains(&secret);
-    };
-    Ok(api::fold(node, |state| &state.resources, false, see).await?)
 }
 
 /// Creates the `.allow` file and then the secret, or neither. It replaces no file.

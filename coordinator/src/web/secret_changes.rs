@@ -27,6 +27,7 @@ use super::shared::Shared;
 use crate::drafts::access::{self, ProbeAccess, Protected};
 use crate::drafts::durations::as_in_files;
 use crate::drafts::parse::{name_of, text_of};
+use crate::form_secrets::unused::Unsaved;
 use crate::form_secrets::{self, NewSecret, SecretsDir};
 use crate::grpc::to_the_end;
 use crate::http_tls::HttpTls;
@@ -130,19 +131,11 @@ async fn save(
     dir: Option<&SecretsDir>,
 ) -> Result<Changed, Status> {
     let Some(dir) = dir else { return save_probe(on, by, edit).await };
-    let store_and_save = async {
-        for secret in secrets {
-            dir.store(secret).await?;
-        }
-        save_probe(on, by, edit).await
-    };
-    let saved = store_and_save.await;
-    if saved.as_ref().is_err_and(form_secrets::is_final) {
-        for secret in secrets {
-            dir.remove(&secret.name).await;
-        }
+    let mut unsaved = Unsaved::default();
+    for secret in secrets {
+        unsaved.add(dir, secret).await?;
     }
-    saved
+    unsaved.save(Box::pin(save_probe(on, by, edit))).await
 }
 
 /// Runs `work` on a task of its own, which a closed connection does not cancel.
@@ -177,10 +170,9 @@ impl Change for AccessTrial {
             return Err(Status::failed_precondition(format!("{why}\n{advice}")));
         };
         finish(on, |on| async move {
-            dir.store(&secret).await?;
-            let tried = trial.make(&on, by).await;
-            dir.remove(&secret.name).await;
-            let mut answer = tried?;
+            let mut unsaved = Unsaved::default();
+            unsaved.add(&dir, &secret).await?;
+            let mut answer = trial.make(&on, by).await?;
             answer.notes.extend(advice);
             Ok(answer)
         })

@@ -4,11 +4,7 @@
 //! only after it has accepted a test, because a stored receiver gets alerts immediately. In a
 //! cluster, the reply says which files each member needs.
 
-use std::path::PathBuf;
-
-use probity_coordinator_node::Live;
-use probity_core::alerting::outbox::deleted_receivers;
-use probity_core::{State, resource_key};
+use probity_core::resource_key;
 use probity_proto::ResourceKind::{Receiver, Route};
 use probity_proto::names::Name;
 use probity_proto::text::{printable, shorten};
@@ -23,6 +19,7 @@ use tonic::{Request, Status};
 use crate::auth::Admitted;
 use crate::drafts::mail;
 use crate::drafts::parse::{self, document_of, name_of};
+use crate::form_secrets::unused::{self, Unsaved};
 use crate::form_secrets::{self, NewSecret, SecretsDir};
 use crate::grpc::resources::browser_edits::editing;
 use crate::grpc::resources::change_report::key_of;
@@ -43,19 +40,6 @@ struct NewReceiver {
     chat: Option<Chat>,
 }
 
-/// The file of a secret whose receiver has not accepted its test yet. Dropping this removes the
-/// secret, so a browser that leaves during the test also leaves nothing behind.
-struct UntestedSecret(Option<PathBuf>);
-
-impl Drop for UntestedSecret {
-    fn drop(&mut self) {
-        if let Some(path) = &self.0 {
-            let _ = std::fs::remove_file(path);
-            let _ = std::fs::remove_file(path.with_extension("allow"));
-        }
-    }
-}
-
 impl OperatorService {
     pub(crate) async fn add_from_form(
         &self,
@@ -69,12 +53,9 @@ impl OperatorService {
         };
         let dir = self.own_secrets_dir().await?;
         let mut steps = Vec::new();
-        let mut untested = UntestedSecret(None);
+        let mut unsaved = Unsaved::default();
         match (&secret, &dir) {
-            (Some((secret, _)), Some(dir)) => {
-                dir.store(secret).await?;
-                untested.0 = Some(dir.0.join(&secret.name));
-            }
+            (Some((secret, _)), Some(dir)) => unsaved.add(dir, secret).await?,
             (Some((secret, what)), None) => {
                 steps = secret.steps("each coordinator", what);
                 steps.push("Then press Test.".to_owned());
@@ -87,16 +68,8 @@ impl OperatorService {
         if steps.is_empty() {
             tested = Some(self.test_draft(&admitted, &key, &text, chat.as_ref()).await?);
         }
-        untested.0 = None;
         let edit = BrowserEdit { key: Some(key.clone()), updated_at_us: 0 };
-        if let Err(refusal) = self.apply_edit(admitted, edit, request_id, text).await {
-            if let (Some((secret, _)), Some(dir)) = (&secret, &dir)
-                && form_secrets::is_final(&refusal)
-            {
-                dir.remove(&secret.name).await;
-            }
-            return Err(refusal);
-        }
+        unsaved.save(Box::pin(self.apply_edit(admitted, edit, request_id, text))).await?;
         let mut test_error = String::new();
         if let Some(reply) = tested {
             let test = TestReceiver { namespace: key.namespace, name: key.name, answer: None };
@@ -207,31 +180,9 @@ impl OperatorService {
         let admitted = editing(admitted, &receiver);
         let mut reply = self.delete_with(admitted, &request_id, &receiver, route.as_ref()).await?;
         // The core has checked that the form wrote this receiver, and so the name of its secret.
-        if let Some(secret) = secret_of(&receiver)
-            && !form_secrets::is_mentioned(&self.node, secret.clone()).await?
-        {
-            let needs_resolves = move |state: &State, _: &Live<'_>| {
-                deleted_receivers::find(state, &namespace, &name).is_some()
-            };
-            if self.node.query(needs_resolves).await? {
-                reply.notes.push(format!(
-                    "The secret {secret} stays in secretsDir until the open alerts are resolved."
-                ));
-                return Ok(reply);
-            }
-            reply.notes.extend(self.remove_secret(&secret).await?);
-        }
+        let secrets = secret_of(&receiver).into_iter().collect();
+        reply.notes.extend(unused::release(&self.node, &self.config, secrets).await);
         Ok(reply)
-    }
-
-    /// Removes a secret that a form has made. Returns a note if this host cannot do that.
-    pub(crate) async fn remove_secret(&self, secret: &str) -> Result<Option<String>, Status> {
-        if let Some(dir) = self.own_secrets_dir().await?
-            && dir.remove(secret).await
-        {
-            return Ok(None);
-        }
-        Ok(Some(format!("You can delete {secret} and {secret}.allow in secretsDir.")))
     }
 
     pub(crate) async fn own_secrets_dir(&self) -> Result<Option<SecretsDir>, Status> {

@@ -3,8 +3,6 @@
 //! A probe of the browser lives only in the store. If `add` has written the probe for this `up`,
 //! the form also changes its file, so that the two never disagree.
 
-use std::collections::BTreeSet;
-
 use probity_coordinator_node::own_resources::Place;
 use probity_proto::ResourceKind;
 use probity_proto::v1::{BrowserEdit, Resource};
@@ -15,8 +13,7 @@ use tonic::{Code, Request, Status};
 use crate::auth::Admitted;
 use crate::drafts::added_file::AddedFile;
 use crate::drafts::parse::{FILE, document_of};
-use crate::form_secrets;
-use crate::grpc::fleet::own_host::add_secrets;
+use crate::form_secrets::unused;
 use crate::grpc::resources::browser_edits::{editing, request_of};
 use crate::grpc::resources::change_report::key_of;
 use crate::grpc::resources::paging_review::Edit;
@@ -34,20 +31,9 @@ impl OperatorService {
     ) -> Result<ApplyReply, Status> {
         let old = self.find(KIND, &asked.namespace, &asked.name).await?;
         let mut reply = self.save_definition(admitted, asked).await?;
-        self.remove_unused_secrets(old.as_ref(), &mut reply).await;
+        let secrets = old.as_ref().map(unused::find_names).unwrap_or_default();
+        reply.notes.extend(unused::release(&self.node, &self.config, secrets).await);
         Ok(reply)
-    }
-
-    /// Removes the secrets that forms have made for an `old` probe, unless a resource still uses
-    /// them. The change is already made, so an error here only leaves a file behind.
-    async fn remove_unused_secrets(&self, old: Option<&Resource>, reply: &mut ApplyReply) {
-        let mut names = BTreeSet::new();
-        add_secrets(&mut names, &old.map(document_of).unwrap_or_default()["spec"]);
-        for name in names.into_iter().filter(|name| form_secrets::is_own_name(name)) {
-            if matches!(form_secrets::is_mentioned(&self.node, name.clone()).await, Ok(false)) {
-                reply.notes.extend(self.remove_secret(&name).await.unwrap_or_default());
-            }
-        }
     }
 
     async fn save_definition(
@@ -168,7 +154,8 @@ impl OperatorService {
                 Err(why) => return Err(why),
                 Ok(mut reply) => {
                     run_blocking(move || staged.map_or(Ok(()), |file| file.commit())).await??;
-                    self.remove_unused_secrets(Some(&probe), &mut reply).await;
+                    let secrets = unused::find_names(&probe);
+                    reply.notes.extend(unused::release(&self.node, &self.config, secrets).await);
                     return Ok(reply);
                 }
             }
