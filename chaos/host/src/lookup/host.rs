@@ -10,6 +10,7 @@ use nix::ifaddrs::getifaddrs;
 use nix::net::if_::InterfaceFlags;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use probity_os::{TcpEntry, tcp_table};
 use probity_scenario::Process;
 use probity_scenario::host::Peer;
 
@@ -103,38 +104,18 @@ pub(crate) struct TcpSocket {
     pub(crate) connected_to: Option<Peer>,
 }
 
-const LISTENING: &str = "0A";
-const ESTABLISHED: &str = "01";
-
-/// Parses an address such as `0100007F:0050`. The kernel prints it as 32-bit words in the byte
-/// order of the processor.
-fn parse_end(text: &str) -> Option<Peer> {
-    let (words, port) = text.split_once(':')?;
-    let mut bytes = Vec::new();
-    for at in (0..words.len()).step_by(8) {
-        bytes.extend(u32::from_str_radix(words.get(at..at + 8)?, 16).ok()?.to_ne_bytes());
-    }
-    let address = match bytes.first_chunk::<16>() {
-        Some(v6) => IpAddr::from(*v6).to_canonical(),
-        None => IpAddr::from(*bytes.first_chunk::<4>()?),
-    };
-    Some(Peer::host(address, Some(u16::from_str_radix(port, 16).ok()?)))
-}
+const LISTENING: u8 = 10;
+const ESTABLISHED: u8 = 1;
 
 /// The TCP sockets in the network namespace of this thread.
 pub(crate) fn tcp_sockets() -> Vec<TcpSocket> {
-    let mut sockets = Vec::new();
-    for file in ["/proc/thread-self/net/tcp", "/proc/thread-self/net/tcp6"] {
-        let text = fs::read_to_string(file).unwrap_or_default();
-        sockets.extend(text.lines().skip(1).filter_map(|line| {
-            let fields: Vec<&str> = line.split_whitespace().collect();
-            let port = u16::from_str_radix(fields.get(1)?.rsplit(':').next()?, 16).ok()?;
-            let is_listening = *fields.get(3)? == LISTENING;
-            let connected_to = parse_end(fields[2]).filter(|_| fields[3] == ESTABLISHED);
-            Some(TcpSocket { id: (*fields.get(9)?).to_owned(), port, is_listening, connected_to })
-        }));
-    }
-    sockets
+    let convert = |TcpEntry { local, remote, state, inode, .. }: TcpEntry| TcpSocket {
+        id: inode.to_string(),
+        port: local.port(),
+        is_listening: state == LISTENING,
+        connected_to: (state == ESTABLISHED).then(|| Peer::host(remote.ip(), Some(remote.port()))),
+    };
+    tcp_table().map(convert).collect()
 }
 
 /// The ids of the sockets that a process holds.
@@ -198,6 +179,18 @@ mod tests {
         let myself = find_process(std::process::id() as i32).expect("this process runs");
         assert!(is_alive(myself));
         assert!(!is_alive(Process { started: myself.started + 1, ..myself }));
+    }
+
+    #[test]
+    fn listener_and_its_client_are_among_the_sockets() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+        let server = listener.local_addr().expect("an address");
+        let _client = std::net::TcpStream::connect(server).expect("a connection");
+
+        let peer = Some(Peer::host(server.ip(), Some(server.port())));
+
+        assert!(listeners_on(&[server.port()]).contains(&(std::process::id() as i32)));
+        assert!(tcp_sockets().iter().any(|socket| socket.connected_to == peer));
     }
 
     #[test]

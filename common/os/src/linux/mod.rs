@@ -3,6 +3,7 @@
 mod changes;
 mod precise_timer;
 mod socket_owner;
+mod tcp_table;
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -20,6 +21,7 @@ use nix::unistd::{self, AccessFlags};
 pub use precise_timer::Alarm;
 pub use socket_owner::socket_owner;
 use socket2::{Domain, Socket, Type};
+pub use tcp_table::{TcpEntry, tcp_table};
 
 /// The most open files to ask for, if the hard limit does not tell.
 pub const OPEN_FILES_MAX: Option<u64> = None;

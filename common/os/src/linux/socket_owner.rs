@@ -4,8 +4,7 @@
 //! read if the kernel lacks it, because their cost grows with the sockets of the host. A socket
 //! that its process has closed shows user 0, so only a socket with an inode has an owner.
 
-use std::fs::{self, File};
-use std::io::{BufRead, BufReader};
+use std::fs;
 use std::net::{IpAddr, SocketAddr};
 use std::os::fd::AsRawFd;
 use std::path::Path;
@@ -13,6 +12,8 @@ use std::sync::LazyLock;
 
 use nix::libc;
 use nix::sys::socket::{self, AddressFamily, MsgFlags, SockFlag, SockProtocol, SockType};
+
+use super::tcp_table::tcp_table;
 
 /// The type of a request and of its response (`linux/sock_diag.h`).
 const SOCK_DIAG_BY_FAMILY: u16 = 20;
@@ -102,32 +103,8 @@ fn ask_kernel(client: SocketAddr, server: SocketAddr) -> Option<Entry> {
 }
 
 fn search_tables(client: SocketAddr, server: SocketAddr) -> Option<Entry> {
-    let tables = ["/proc/thread-self/net/tcp", "/proc/thread-self/net/tcp6"];
-    let files = tables.into_iter().filter_map(|path| File::open(path).ok());
-    let mut lines = files.flat_map(|file| BufReader::new(file).lines().map_while(Result::ok));
-    lines.find_map(|line| {
-        let fields: Vec<&str> = line.split_whitespace().collect();
-        let [_, own, other, state, _, _, _, uid, _, inode, ..] = fields[..] else { return None };
-        if parse_address(own)? != client || parse_address(other)? != server {
-            return None;
-        }
-        let state = u8::from_str_radix(state, 16).ok()?;
-        Some(Entry { state, uid: uid.parse().ok()?, inode: inode.parse().ok()? })
-    })
-}
-
-/// Parses an address such as `0100007F:0050`, whose words have the byte order of the processor.
-fn parse_address(text: &str) -> Option<SocketAddr> {
-    let (words, port) = text.split_once(':')?;
-    let mut bytes = Vec::new();
-    for at in (0..words.len()).step_by(8) {
-        bytes.extend(u32::from_str_radix(words.get(at..at + 8)?, 16).ok()?.to_ne_bytes());
-    }
-    let ip = match bytes.first_chunk::<16>() {
-        Some(v6) => IpAddr::from(*v6).to_canonical(),
-        None => IpAddr::from(*bytes.first_chunk::<4>()?),
-    };
-    Some(SocketAddr::new(ip, u16::from_str_radix(port, 16).ok()?))
+    let found = tcp_table().find(|entry| entry.local == client && entry.remote == server)?;
+    Some(Entry { state: found.state, uid: found.uid, inode: found.inode })
 }
 
 fn is_own_socket(inode: u64) -> bool {
