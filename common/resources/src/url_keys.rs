@@ -90,6 +90,15 @@ mod tests {
     }
 
     #[test]
+    fn key_in_a_path_moves_to_a_secret() {
+        let url = "https://a.test/bot123456:Qm7xT2vLp9Rk4Wz8Hc3Nf6/getMe?token=a";
+
+        let public = to_secrets(url, |key| Some(key.name.to_owned()));
+
+        assert_eq!(public, "https://a.test/bot123456:$(secrets.path)/getMe?token=$(secrets.token)");
+    }
+
+    #[test]
     fn only_a_value_that_a_secret_can_replace_is_a_key() {
         for (url, expected) in [
             ("http://a.test/b;jsessionid=A1", true),

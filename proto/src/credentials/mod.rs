@@ -6,6 +6,7 @@
 //! text without credentials is not copied.
 
 mod named;
+mod paths;
 mod scope;
 mod urls;
 mod values;

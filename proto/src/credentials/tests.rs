@@ -33,6 +33,51 @@ fn credentials_in_urls_are_hidden() {
 }
 
 #[test]
+fn keys_in_paths_are_hidden() {
+    let lines = [
+        "https://api.telegram.org/bot123456:«AAHdqTcvCH1vGWJxfSeofSAs0K5PALD-saw»/getMe",
+        "GET /bot123456%3A«AAHdqTcvCH1vGWJxfSeofSAs0K5PALD-saw»/getMe failed",
+        "https://hooks.slack.com/services/T024BE7LD/B01AB2CD3/«abcdefghijKLMNOPqrstuvwx»",
+        "https://hooks.slack.com/triggers/E024BE7LD/71234567/«3f9a0c7be1d24a58b6e0c9d7f1a2b3c4»",
+        "https://discord.com/api/webhooks/112233445566778899/«Qm7xT2-vLp9Rk4_Wz8Hc3Nf6»/slack",
+        "(https://hc-ping.com/«11111111-2222-4333-8444-555555555555»), twice",
+        "hc-ping.com/«Qm7xT2vLp9Rk4Wz8Hc3Nf6»/backup",
+        "https://nosnch.in/«c2354d53d2»",
+        "https://mainnet.infura.io/v3/«3f9a0c7be1d24a58b6e0c9d7f1a2b3c4»",
+        "https://chat.test/hooks/«x7k2m9q4w8e1r5t3y6u0i2o4p7»?token=«abc»",
+        "shop/jobs/http://a.test:8000/ping/«5d1c7e0a-93b4-4f6e-a2d8-0c7b1e9f3a46»;a=1",
+        "https://maker.ifttt.com/trigger/a/with/key/«Qm7xT2vLp9Rk4Wz8Hc3Nf6»",
+        "https://a.test/feed/«glpat-Qm7xT2vLp9Rk4Wz8Hc3N»/all",
+    ];
+
+    assert_hidden(Scope::Urls, &lines);
+    assert_hidden(Scope::Text, &lines);
+}
+
+#[test]
+fn ordinary_paths_stay_as_they_are() {
+    for url in [
+        "https://shop.test/dp/B08N5WRWNW/products/prod_Qm7xT2vLp9Rk4Wz8",
+        "https://git.test/a/b/commit/3f9a0c7be1d24a58b6e0c9d7f1a2b3c4d5e6f708",
+        "https://a.test/api/orders/5d1c7e0a-93b4-4f6e-a2d8-0c7b1e9f3a46",
+        "https://a.test/api/webhooks/5d1c7e0a-93b4-4f6e-a2d8-0c7b1e9f3a46/deliveries",
+        "https://a.test/api/webhooks/123456/deliveries",
+        "https://a.test/5d1c7e0a-93b4-4f6e-a2d8-0c7b1e9f3a46/v2.0/.well-known/keys",
+        "https://docs.test/document/d/1BxiMVs0XRA5nFMdKvBdBZjgmUUqptlbs74OgvE2upms/edit",
+        "https://shop.test/key/windows-11-pro-x64-22h2",
+        "https://docs.test/hooks/useSyncExternalStoreWithSelector",
+        "https://a.test/services/Tax/advice/for-small-and-medium-businesses",
+        "https://scan.test/token/0x3f9a0c7be1d24a58b6e0c9d7f1a2b3c4d5e6f708",
+        "https://cdn.test/push/app.3f9a0c7be1d24a58.js",
+        "https://a.test/v1.22.3-rc1/ping/eu-west-1/bottles:2027",
+        "https://a.test/bot123456:$(secrets.bot)/ping/$(secrets.ping)/push/TOKEN",
+        "shop/ping/5d1c7e0a-93b4-4f6e-a2d8-0c7b1e9f3a46",
+    ] {
+        assert_eq!(hide(url, Scope::Text), url);
+    }
+}
+
+#[test]
 fn credentials_on_error_pages_are_hidden() {
     assert_hidden(
         Scope::Text,

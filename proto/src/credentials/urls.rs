@@ -1,18 +1,19 @@
-//! Finds the credentials in URLs: the login, and parameters of the path, query and fragment.
+//! Finds the credentials in URLs: the login, keys in the path, and parameters.
 //!
 //! The URLs need not be valid, because an error message quotes the invalid ones.
 
 use std::ops::Range;
 
+use super::paths;
 use super::values::{has_key, is_harmless, is_key};
 
 /// A word such as `mailto:anna@shop.example` is not a login.
 const ADDRESS_PREFIXES: [&str; 7] = ["mailto", "sip", "sips", "xmpp", "from", "to", "email"];
 
-/// A parameter of a URL whose value is a credential.
+/// A parameter of a URL, or a segment of its path, whose value is a credential.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Parameter<'u> {
-    /// The name. It is empty for a key that stands alone.
+    /// The name. It is `path` for a segment, and empty for a key that stands alone in a query.
     pub name: &'u str,
     /// The position of the value in the URL.
     pub value: Range<usize>,
@@ -20,7 +21,8 @@ pub struct Parameter<'u> {
 
 /// The parameters of one URL that hold credentials, in order.
 pub fn parameters(url: &str) -> Vec<Parameter<'_>> {
-    let mut found = Vec::new();
+    let in_path = paths::find(url).into_iter().map(|value| Parameter { name: "path", value });
+    let mut found = Vec::from_iter(in_path);
     let mut next = url.find([';', '?', '#']);
     let mut is_path = true;
     while let Some(mark) = next {
@@ -40,6 +42,7 @@ pub fn parameters(url: &str) -> Vec<Parameter<'_>> {
         let marks: &[char] = if is_path { &[';', '?', '#'] } else { &['&', '#'] };
         next = url[end..].find(marks).map(|length| end + length);
     }
+    found.sort_unstable_by_key(|parameter| parameter.value.start);
     found
 }
 
@@ -65,7 +68,7 @@ pub fn bare_url(url: &str) -> String {
 /// The positions of the credentials in all URLs of a text.
 pub(super) fn find(text: &str) -> Vec<Range<usize>> {
     let mut found = Vec::new();
-    if !text.contains(['=', '@', '?']) {
+    if !text.contains(['=', '@', '?', '/']) {
         return found;
     }
     let mut start = 0;
@@ -85,7 +88,7 @@ pub(super) fn find(text: &str) -> Vec<Range<usize>> {
 
 /// Whether a word has a path or a query before its parameters. `a=1;b=2` has none.
 fn is_url(word: &str) -> bool {
-    word.find([';', '?', '#']).is_some_and(|at| word[..=at].contains(['/', '?']))
+    word.find([';', '?', '#', '/']).is_some_and(|at| word[at..].starts_with(['/', '?']))
 }
 
 /// The secret parts of the logins in a word. A login needs no scheme.

@@ -27,7 +27,8 @@ pub(crate) fn move_keys(
     let mut moved = Vec::new();
     let mut public_url = |url: &str| {
         url_keys::to_secrets(url, |key| {
-            if stored.contains(&format!("={}", key.written)) {
+            let follows = |mark: &&str| stored.contains(&format!("{mark}{}", key.written));
+            if ["=", "/", ":", "%3A"].iter().any(follows) {
                 return None;
             }
             let name = form_secrets::new_name();
@@ -77,6 +78,7 @@ mod tests {
     fn key_in_any_url_becomes_a_secret_for_its_own_host() {
         for spec in [
             "{target: 'https://a.test/?api_key=hush'}",
+            "{target: 'https://a.test/bot123456:hush7xT2vLp9Rk4Wz8Hc3Nf6/getMe'}",
             "{targets: ['https://b.test/', 'https://a.test/?token=hush']}",
             "{target: 'https://b.test', http: {requests: [{url: 'https://a.test/?key=hush'}]}}",
         ] {
@@ -90,8 +92,11 @@ mod tests {
 
     #[test]
     fn key_of_the_stored_probe_stays() {
-        let spec = "{target: 'https://a.test/?api_key=hush'}";
-
-        assert!(moved(spec, spec).secrets.is_empty());
+        for spec in [
+            "{target: 'https://a.test/?api_key=hush'}",
+            "{target: 'https://a.test/ping/Qm7xT2vLp9Rk4Wz8Hc3Nf6'}",
+        ] {
+            assert!(moved(spec, spec).secrets.is_empty(), "{spec}");
+        }
     }
 }
