@@ -5,6 +5,7 @@
 //! output calls [`hide`] with the [`Scope`] of its text. The search takes linear time, and a
 //! text without credentials is not copied.
 
+mod commands;
 mod named;
 mod paths;
 mod scope;
@@ -31,6 +32,7 @@ pub fn find(text: &str, scope: Scope) -> Vec<Range<usize>> {
         found.sort_unstable_by_key(|range| range.start);
         let named = named::find(text, scope, &found);
         found.extend(named);
+        found.extend(commands::find(text));
     }
     found.sort_unstable_by_key(|range| range.start);
     found.dedup_by(|next, kept| {

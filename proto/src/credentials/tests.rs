@@ -103,6 +103,47 @@ fn credentials_on_error_pages_are_hidden() {
 }
 
 #[test]
+fn credentials_in_command_lines_are_hidden() {
+    assert_hidden(
+        Scope::Text,
+        &[
+            "+ curl -u anna:«hush» https://a.test",
+            "/usr/bin/curl -fsSu 'anna:«hu sh»' a.test; curl -uanna:«hush»; ls",
+            "curl a.test \\\n  --user anna:«hush» --proxy-user=bob:«hush»",
+            "curl https://a.test/login -u «Qm7xT2vL»:",
+            "Command '['curl', '-u', 'anna:«hush»']' returned 7",
+            "['mysql', '-p«hush»']",
+            "mysqldump -h db -uroot -p«hush» shop | gzip",
+            "out=$(mysql -p'«hu sh»' shop)",
+            "sshpass -p «hush» ssh -p 2222 db",
+            "redis-cli -h cache -a «hush» ping",
+            "docker login -u anna -p «hush» registry.test",
+            "client --password «hush» --password=«hush»",
+        ],
+    );
+}
+
+#[test]
+fn ordinary_command_lines_stay_as_they_are() {
+    for text in [
+        "mkdir -p x; ssh -p22 db; sort -u a:b",
+        "docker run --user 1000:1000 -u app:app shop",
+        "docker run --name mysql -p3306 mysql -p3306:3306",
+        "curl -u anna https://a.test",
+        "curl -u anna:$PASS --user-agent shop:1.2 https://a.test",
+        "curl https://a.test | sort -u a:b",
+        "curl https://a.test\nsort -u a:b",
+        "mysql -u root -p shop -P3306 --port=3306",
+        "mysqldump shop && cp -pr a b",
+        "mongosh -u anna -p --host db",
+        "login -p anna",
+        "curl: (7) Failed to connect; usage: curl -u USER:PASSWORD",
+    ] {
+        assert_eq!(hide(text, Scope::Text), text);
+    }
+}
+
+#[test]
 fn request_has_credentials_under_further_names() {
     assert_hidden(
         Scope::Request,
