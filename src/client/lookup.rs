@@ -6,6 +6,7 @@
 
 use probity_api::{Object, Probe};
 use probity_core::alerting::AlertSource;
+use probity_proto::credentials::hide_in_label;
 use serde_json::Value;
 
 use super::names::{Name, Query};
@@ -114,7 +115,8 @@ pub(crate) async fn read(api: &mut Api, name: &Name) -> Result<Value, Fail> {
 
 async fn find_in_list(api: &mut Api, name: &Name) -> Result<Option<Value>, Fail> {
     let list = api.read(&list_path(name)).await?;
-    Ok(items(&list).iter().find(|item| item["metadata"]["name"] == name.name).cloned())
+    let shown = hide_in_label(&name.name).into_owned();
+    Ok(items(&list).iter().find(|item| item["metadata"]["name"] == shown).cloned())
 }
 
 /// The path of an object in the read API.

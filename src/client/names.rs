@@ -6,6 +6,7 @@
 
 use std::fmt;
 
+use probity_proto::credentials::hide_in_label;
 use probity_proto::text::shell_word;
 
 use crate::client::kind::Kind;
@@ -18,7 +19,7 @@ pub(crate) struct Name {
     pub(crate) namespace: String,
     /// The name in the read API.
     pub(crate) name: String,
-    /// The key of one target of a probe.
+    /// The key of one target of a probe, as the read API shows it: without credentials.
     pub(crate) target: Option<String>,
 }
 
@@ -126,8 +127,8 @@ fn read(kind: Kind, namespace: &str, text: &str) -> Option<Name> {
     let has_form = match kind {
         Kind::PROBE => {
             if let Some((probe, target)) = text.split_once('/') {
-                name =
-                    Name { target: Some(target.to_owned()), ..Name::new(kind, namespace, probe) };
+                let target = Some(hide_in_label(target).into_owned());
+                name = Name { target, ..Name::new(kind, namespace, probe) };
             }
             is_word(&name.name)
         }

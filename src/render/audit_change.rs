@@ -3,8 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use probity_proto::credentials::{HIDDEN, Scope, hide_owned};
-use probity_proto::secret_refs::is_credential;
+use probity_resources::hidden_fields::has_hidden_part;
 use serde_json::Value;
 
 use crate::render::cells::written;
@@ -27,12 +26,13 @@ pub(crate) fn change(before: Option<&Value>, after: Option<&Value>) -> String {
                 leaves("", value, &mut add);
             }
             let mut found = Vec::new();
-            for (path, [old, new]) in fields.into_iter().filter(|(_, [old, new])| old != new) {
+            for (path, [old, new]) in fields {
+                // A record has only changed fields, so a hidden value has changed too.
+                if old == new && !old.as_deref().is_some_and(has_hidden_part) {
+                    continue;
+                }
                 let colon = if path.is_empty() { "" } else { ": " };
-                let text = |value: Option<String>| match value {
-                    Some(value) => without_credentials(&path, value),
-                    None => "-".to_owned(),
-                };
+                let text = |value: Option<String>| value.unwrap_or_else(|| "-".to_owned());
                 found.push(format!("{path}{colon}{} -> {}", text(old), text(new)));
             }
             found.join(", ")
@@ -42,16 +42,6 @@ pub(crate) fn change(before: Option<&Value>, after: Option<&Value>) -> String {
         Some((end, _)) => format!("{}...", &text[..end]),
         None => text,
     }
-}
-
-/// Hides a value whose field is named like a credential, and the credentials inside any other.
-fn without_credentials(path: &str, value: String) -> String {
-    let name = path.rsplit('.').next().unwrap_or_default();
-    let is_public = ["secretRef", "tokenUrl"].contains(&name) || path.ends_with("targets.key");
-    if !is_public && is_credential(name, &value) {
-        return HIDDEN.to_owned();
-    }
-    hide_owned(value, Scope::Request)
 }
 
 /// Calls `found` with the path and the text of each value, including the values inside objects.
@@ -74,17 +64,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn credentials_are_hidden() {
-        let side = |n: u32| {
-            let headers = json!({"X-Api-Key": format!("Planted{n}")});
-            json!({"headers": headers, "send": format!("AUTH Planted{n}")})
-        };
+    fn hidden_value_is_shown_as_changed() {
+        let side = json!({"headers": {"X-Api-Key": "(hidden)"}});
 
-        let text = change(Some(&side(1)), Some(&side(2)));
-
-        let expected =
-            "headers.X-Api-Key: [secret] -> [secret], send: AUTH [secret] -> AUTH [secret]";
-        assert_eq!(text, expected);
+        assert_eq!(change(Some(&side), Some(&side)), "headers.X-Api-Key: (hidden) -> (hidden)");
     }
 
     #[test]

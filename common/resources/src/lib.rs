@@ -16,6 +16,7 @@ pub mod discovery;
 mod docs;
 mod errors;
 pub mod greetings;
+pub mod hidden_fields;
 pub mod import;
 mod inventory;
 pub mod json;

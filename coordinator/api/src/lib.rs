@@ -30,6 +30,7 @@ pub use probe::latest_runs::{CheckRuns, LatestRun};
 pub use probe::surroundings;
 pub use read::convert::rfc3339;
 pub use read::error::ViewError;
+pub use read::hidden_keys::with_real_key;
 pub use read::incremental::{StateReader, TimeSlice, fold, fold_kind, walk};
 pub use read::item::{Item, Listed};
 pub use read::large_answers::count_until_sent;

@@ -55,7 +55,7 @@ pub(super) fn find(text: &str) -> Vec<Range<usize>> {
             rule = None;
         }
         let start = at + gap;
-        let whole = text[start..].split(char::is_whitespace).next().unwrap_or_default();
+        let whole = first_word(&text[start..]);
         at = start + whole.len();
         let opened = whole.trim_start_matches(OPENERS);
         let word = opened.trim_end_matches(CLOSERS);
@@ -79,9 +79,16 @@ pub(super) fn find(text: &str) -> Vec<Range<usize>> {
     found
 }
 
+/// A word ends at a space, or with its item in a compact JSON list such as `["curl","-u"]`.
+fn first_word(text: &str) -> &str {
+    let is_end =
+        |&(at, c): &(usize, char)| c.is_whitespace() || c == '"' && text[..at].ends_with("\",");
+    &text[..text.char_indices().find(is_end).map_or(text.len(), |(at, _)| at)]
+}
+
 /// The rule of the program that a word names. In `--name mysql`, the word is not a program.
 fn rule_of(previous: &str, word: &str) -> Option<&'static Rule> {
-    let name = word.rsplit(['/', '(', '=']).next().unwrap_or_default();
+    let name = word.rsplit(['/', '(', '=', '"']).next().unwrap_or_default();
     let is_other_login = name == REGISTRY_LOGIN && !REGISTRY_CLIENTS.contains(&previous);
     if previous == "--name" || is_other_login || word.contains("://") {
         return None;
@@ -119,7 +126,7 @@ fn argument(text: &str, start: usize, flag: &str) -> Range<usize> {
         let from = text.len() - inner.len();
         return from..from + value.len();
     }
-    let word = rest.split(char::is_whitespace).next().unwrap_or_default();
+    let word = first_word(rest);
     // A bracket ends a list of quoted words, but can also end a bare password.
     let is_listed = flag.starts_with(OPENERS);
     let value = if is_listed { word.trim_end_matches(CLOSERS) } else { word.trim_end_matches(';') };

@@ -6,6 +6,7 @@
 //! text without credentials is not copied.
 
 mod commands;
+mod labels;
 mod named;
 mod paths;
 mod scope;
@@ -16,6 +17,7 @@ use std::borrow::Cow;
 use std::ops::Range;
 
 use crate::v1::CheckSpec;
+pub use labels::{LABEL_MARKER_START, hide_in_label};
 pub use scope::Scope;
 pub use urls::{Parameter, bare_url, parameters};
 pub use values::{has_key, is_key, is_secret_name};
@@ -60,6 +62,10 @@ pub fn hide_owned(text: String, scope: Scope) -> String {
 
 /// Like [`hide`], for an output that has its own `marker`.
 pub fn replace<'t>(text: &'t str, scope: Scope, marker: &str) -> Cow<'t, str> {
+    replace_with(text, scope, |_| marker.to_owned())
+}
+
+fn replace_with(text: &str, scope: Scope, marker_of: impl Fn(&str) -> String) -> Cow<'_, str> {
     let found = find(text, scope);
     if found.is_empty() {
         return Cow::Borrowed(text);
@@ -67,23 +73,35 @@ pub fn replace<'t>(text: &'t str, scope: Scope, marker: &str) -> Cow<'t, str> {
     let mut hidden = String::with_capacity(text.len());
     let mut copied = 0;
     for range in found {
-        hidden.extend([&text[copied..range.start], marker]);
+        hidden.push_str(&text[copied..range.start]);
+        hidden.push_str(&marker_of(&text[range.clone()]));
         copied = range.end;
     }
     Cow::Owned(hidden + &text[copied..])
 }
 
-/// Hides the credentials in a label that identifies a target, whose default key is its URL.
-///
-/// Two targets can differ only in a hidden value. Their alerts and series must stay apart, so the
-/// marker has 24 bits of a hash of the label (FNV-1a, which is the same in each release).
-pub fn hide_in_label(label: &str) -> Cow<'_, str> {
-    if urls::find(label).is_empty() {
-        return Cow::Borrowed(label);
+/// Like [`replace`] for a program and its arguments, where a flag can declare the next argument.
+pub fn replace_in_arguments(arguments: &[&str], marker: &str) -> Vec<String> {
+    let mut found = find(&arguments.join(" "), Scope::Text).into_iter().peekable();
+    let mut replaced = Vec::new();
+    let mut start = 0;
+    for argument in arguments {
+        let end = start + argument.len();
+        let mut hidden = String::new();
+        let mut copied = 0;
+        while let Some(range) = found.next_if(|range| range.start <= end) {
+            hidden.extend([&argument[copied..range.start - start], marker]);
+            // A password that is a whole argument can contain spaces.
+            let range_end = if range.start == start { end } else { range.end.min(end) };
+            copied = range_end - start;
+            if range_end == end {
+                while found.next_if(|range| range.start <= end).is_some() {}
+            }
+        }
+        replaced.push(hidden + &argument[copied..]);
+        start = end + 1;
     }
-    let step = |hash: u32, byte: u8| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193);
-    let hash = label.bytes().fold(0x811c_9dc5, step);
-    replace(label, Scope::Urls, &format!("[secret-{:06x}]", (hash ^ (hash >> 24)) & 0x00ff_ffff))
+    replaced
 }
 
 /// The credentials that a check has in plain text, and that a target can quote.

@@ -113,6 +113,7 @@ fn credentials_in_command_lines_are_hidden() {
             "curl https://a.test/login -u «Qm7xT2vL»:",
             "Command '['curl', '-u', 'anna:«hush»']' returned 7",
             "['mysql', '-p«hush»']",
+            r#"{"run":["curl","-u","anna:«hush»","a.test"]}"#,
             "mysqldump -h db -uroot -p«hush» shop | gzip",
             "out=$(mysql -p'«hu sh»' shop)",
             "sshpass -p «hush» ssh -p 2222 db",
@@ -192,6 +193,43 @@ fn labels_that_differ_only_in_a_credential_stay_different() {
     assert_ne!(a, b);
     assert_eq!(hide(&a, Scope::Text), a);
     assert_eq!(hide_in_label("store-17"), "store-17");
+}
+
+#[test]
+fn key_has_the_same_hidden_form_in_each_name() {
+    let names = |key: &str| {
+        let source = format!("probe:web/{key}");
+        [
+            format!("shop/web/{key}"),
+            format!("web ({key}) is down"),
+            format!("{source}/down fired"),
+            format!("{}#1", crate::key::joined(&["shop", source.as_str(), "down"])),
+            source,
+        ]
+    };
+    for key in [
+        "http://a.test/?token=hush",
+        "http://a.test/?token=hush%2B/Qm7&page=2",
+        "http://a.test/ping/hush7xT2vLp9Rk4Wz8Hc3Nf6",
+        "http://a.test/bot123456:hush7xT2vLp9Rk4Wz8Hc3Nf6/status",
+    ] {
+        let shown = hide_in_label(key);
+
+        assert!(!shown.contains("hush"), "{shown}");
+        assert_eq!(names(key).map(|name| hide_in_label(&name).into_owned()), names(&shown));
+    }
+}
+
+#[test]
+fn credentials_in_arguments_are_replaced() {
+    for (arguments, expected) in [
+        (&["curl", "-u", "anna:hush", "a.test"][..], "curl|-u|anna:X|a.test"),
+        (&["client", "--password", "hu sh", "-v"], "client|--password|X|-v"),
+        (&["sh", "-c", "mysql -phush shop"], "sh|-c|mysql -pX shop"),
+        (&["mkdir", "-p", ""], "mkdir|-p|"),
+    ] {
+        assert_eq!(replace_in_arguments(arguments, "X").join("|"), expected);
+    }
 }
 
 #[test]

@@ -6,9 +6,10 @@ use std::process::ExitCode;
 use jiff::tz::TimeZone;
 use probity_api::{List, Maintenance, MaintenancePhase, Object};
 use probity_proto::ResourceKind;
+use probity_proto::credentials::{LABEL_MARKER_START, hide_in_label};
 use probity_proto::names::Name;
 use probity_rpc::v1::{ApplyRequest, EndMaintenanceRequest, SourceFile};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::args::{MaintenanceCommand, MaintenanceStartArgs};
 use crate::client::api::{Api, encode, items, request_id};
@@ -39,7 +40,7 @@ async fn read_all(api: &mut Api) -> Result<Vec<Object<Maintenance>>, Fail> {
 
 async fn start(api: &mut Api, args: MaintenanceStartArgs) -> Outcome {
     let selector = read_selector(api, &args.selector).await?;
-    let name = free_name(&read_all(api).await?, &args.selector)?;
+    let name = free_name(&read_all(api).await?, &hide_in_label(&args.selector))?;
     let mut schedule = json!({"duration": args.duration});
     // Sends the user's time zone, so that the answer shows local times.
     let zone = TimeZone::try_system().ok();
@@ -77,9 +78,9 @@ async fn start(api: &mut Api, args: MaintenanceStartArgs) -> Outcome {
 }
 
 /// Returns the field `selector`, if each of its parts matches something.
-async fn read_selector(api: &mut Api, typed: &str) -> Result<serde_json::Value, Fail> {
-    let selector = probity_resources::maintenance_selector(typed).unwrap_or_default();
-    let Some(names) = selector["names"].as_array() else {
+async fn read_selector(api: &mut Api, typed: &str) -> Result<Value, Fail> {
+    let mut selector = probity_resources::maintenance_selector(typed).unwrap_or_default();
+    let Some(names) = selector["names"].as_array().cloned() else {
         let labels = apply::selector(typed)?;
         must_select(api, typed).await?;
         return Ok(json!({"matchLabels": labels}));
@@ -87,14 +88,31 @@ async fn read_selector(api: &mut Api, typed: &str) -> Result<serde_json::Value, 
     for name in names.iter().filter_map(|name| name.as_str()) {
         must_select(api, name).await?;
         let Some(target) = selector["targets"][0].as_str() else { continue };
+        let is_hidden = target.contains(LABEL_MARKER_START);
+        let target = hide_in_label(target).into_owned();
         let probe: Object<probity_api::Probe> = api.get(&api.item_path(Kind::PROBE, name)).await?;
         let wanted = format!("{}/{name}/{target}", api.namespace);
         if probe.status.checks().iter().all(|check| check.check != wanted) {
             let see = format!("see `probity describe probe {name} -n {}`", api.namespace);
             return Err(Fail::no(format!("{name} has no target with the key {target:?}: {see}")));
         }
+        if is_hidden {
+            let real = probe.spec.as_ref().and_then(|spec| find_real_key(spec, &target));
+            let message = format!("the definition of {name} lacks {target:?}: give the whole URL");
+            selector["targets"][0] = real.ok_or_else(|| Fail::no(message))?.into();
+        }
     }
     Ok(selector)
+}
+
+/// The text in a probe's definition that the read API shows as the key `shown`.
+fn find_real_key<'v>(value: &'v Value, shown: &str) -> Option<&'v str> {
+    match value {
+        Value::String(text) => (hide_in_label(text) == shown).then_some(text.as_str()),
+        Value::Array(items) => items.iter().find_map(|item| find_real_key(item, shown)),
+        Value::Object(fields) => fields.values().find_map(|field| find_real_key(field, shown)),
+        Value::Null | Value::Bool(_) | Value::Number(_) => None,
+    }
 }
 
 /// Fails if a selector matches neither a probe nor an SLO. Without this check, a user in a hurry

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use probity_api::{Alert, List, Object, Silence};
+use probity_proto::credentials::hide_in_label;
 use probity_proto::units;
 use probity_rpc::v1::{
     AcknowledgeAlertRequest, EndSilenceRequest, SilenceAlertsReply, SilenceAlertsRequest,
@@ -87,7 +88,7 @@ pub(crate) async fn acknowledge(
     let before: List<Alert> = api.get("/api/v1/alerts").await?;
     api.call(async |mut c| c.acknowledge_alert(request.clone()).await).await?;
     let after: List<Alert> = api.get("/api/v1/alerts").await?;
-    let alert = &request.alert;
+    let alert = hide_in_label(&request.alert);
     let (first, verb) = if undo {
         (format!("{alert} is no longer acknowledged"), "no longer acknowledged")
     } else {
@@ -116,10 +117,11 @@ fn changed_with(
     };
     let is_as_asked = |alert: &&Object<Alert>| alert.status.acknowledged.is_none() == request.undo;
     let unchanged = BTreeSet::from_iter(before.iter().filter(is_as_asked).map(name));
+    let asked = hide_in_label(&request.alert).into_owned();
     let mut changed: BTreeMap<u64, Vec<String>> = BTreeMap::new();
     for alert in after.iter().filter(is_as_asked) {
         let name = name(alert);
-        let is_named = name.trim_start_matches("probe:") == request.alert || name == request.alert;
+        let is_named = name.trim_start_matches("probe:") == asked || name == asked;
         if let Some(incident) = alert.status.incident
             && !is_named
             && !unchanged.contains(&name)

@@ -7,9 +7,10 @@ use std::process::ExitCode;
 
 use jiff::Timestamp;
 use probity_api::{List, Maintenance, MaintenancePhase, Object, Probe};
+use probity_proto::credentials::hide_in_label;
 use probity_proto::units::{DAY_US, format_duration};
 use probity_rpc::v1::{EndMaintenanceRequest, StartMaintenanceRequest};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::args::{Format, NameArgs, PauseArgs};
 use crate::client::api::{Api, request_id};
@@ -106,10 +107,11 @@ async fn read_pauses(api: &mut Api, probe: &Name) -> Result<Vec<Pause>, Fail> {
         let list = |field: &str| spec["selector"][field].as_array().cloned().unwrap_or_default();
         let names = list("names");
         let targets = list("targets");
+        let mut shown = targets.iter().filter_map(Value::as_str).map(hide_in_label);
         let is_whole = of_whole.iter().any(|window| window.name == metadata.name);
         let has_target = !targets.is_empty()
             && names.contains(&json!(probe.name))
-            && (probe.target.is_none() || targets.contains(&json!(probe.target)));
+            && probe.target.as_ref().is_none_or(|own| shown.any(|key| key == own.as_str()));
         if !is_whole && !has_target {
             continue;
         }

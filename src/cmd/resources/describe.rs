@@ -8,7 +8,7 @@ use probity_api::{
     Alert, Capability, Check, Discovery, Event, Finding, FindingKind, List, Metadata, Object,
     Probe, Prober, Runs, Voter,
 };
-use probity_proto::credentials::{Scope, hide_owned};
+use probity_resources::hidden_fields;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -73,7 +73,7 @@ pub(crate) async fn describe(api: &mut Api, args: NameArgs, format: Format) -> O
             print_lines(&Vec::from_iter(lines.into_iter().map(Line::without_credentials)))
         }
         None if format == Format::Json => print_json(&value),
-        None if is_for_people => print_yaml(&without_credentials(value.clone())),
+        None if is_for_people => print_yaml(&without_credentials(name.kind, value.clone())),
         None => print_yaml(&value),
     }
     if is_for_people
@@ -90,16 +90,15 @@ pub(crate) async fn describe(api: &mut Api, args: NameArgs, format: Format) -> O
     Ok(ExitCode::SUCCESS)
 }
 
-/// Hides the credentials in the URLs of a definition. `-o yaml` prints it whole.
-fn without_credentials(value: Value) -> Value {
-    match value {
-        Value::String(text) => hide_owned(text, Scope::Urls).into(),
-        Value::Array(items) => items.into_iter().map(without_credentials).collect(),
-        Value::Object(fields) => {
-            fields.into_iter().map(|(name, field)| (name, without_credentials(field))).collect()
+/// Hides the credentials in a definition. `-o yaml` prints it whole.
+fn without_credentials(kind: Kind, mut value: Value) -> Value {
+    let Kind::Resource(kind) = kind else { return value };
+    for path in ["metadata", "spec"] {
+        if let Some(part) = value.get_mut(path) {
+            hidden_fields::hide(kind, path, part);
         }
-        Value::Null | Value::Bool(_) | Value::Number(_) => value,
     }
+    value
 }
 
 /// Returns `None` for a kind that has no description.

@@ -56,8 +56,9 @@ pub(crate) fn write(
         }
         let name = format!("w{writer}-{}", n % KEYS);
         let text = format!(
-            "apiVersion: probity/v1\nkind: Receiver\nmetadata: {{name: {name}}}\nspec: {{webhook: \
-             {{url: \"http://127.0.0.1:9/{n}\"}}}}\n"
+            "apiVersion: probity/v1\nkind: Receiver\n\
+             metadata: {{name: {name}, annotations: {{write: \"{n}\"}}}}\n\
+             spec: {{webhook: {{url: \"http://127.0.0.1:9/{n}\"}}}}\n"
         );
         std::fs::write(&file, text).expect("a file");
         history.lock().expect("whole").entry(name.clone()).or_default().unknown.insert(n);

@@ -59,13 +59,12 @@ impl Audit {
 }
 
 /// Extracts one of the test's writes from the `status` of an audit record. Returns the name of the
-/// changed receiver, and the number written into its URL. Returns `None` if the record is about
+/// changed receiver, and the number in its annotation. Returns `None` if the record is about
 /// something else.
 fn written(status: &Value) -> Option<(String, u64)> {
     let name = status["subject"].as_str()?.strip_prefix("Receiver/")?;
-    let after = status["after"].to_string();
-    let rest = after.split("http://127.0.0.1:9/").nth(1)?;
-    Some((name.to_owned(), rest.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok()?))
+    let number = status["after"]["metadata"]["annotations"]["write"].as_str()?;
+    Some((name.to_owned(), number.parse().ok()?))
 }
 
 /// The history of leaders.

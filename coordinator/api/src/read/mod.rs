@@ -2,6 +2,7 @@
 
 pub(crate) mod convert;
 pub(crate) mod error;
+pub(crate) mod hidden_keys;
 pub(crate) mod incremental;
 pub(crate) mod item;
 pub(crate) mod kind;

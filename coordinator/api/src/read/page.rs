@@ -2,7 +2,9 @@
 
 use probity_api as wire;
 use serde::Serialize;
+use serde_json::Value;
 
+use super::hidden_keys;
 use super::item::Item;
 
 /// A page ends after this many items, or after the item that reaches this many bytes of JSON.
@@ -132,7 +134,7 @@ impl Content {
         match self {
             // A `wire::Page`, whose items are JSON already.
             Content::Page(Page { texts, next, .. }) => {
-                let next = next.map(|next| format!("\"continue\":{},", to_json(&next)));
+                let next = next.map(|next| format!("\"continue\":{},", Value::from(next)));
                 format!("{{{}\"items\":[{}]}}", next.unwrap_or_default(), texts.join(","))
             }
             Content::Object(item) => to_json(&item),
@@ -158,10 +160,13 @@ impl Content {
     }
 }
 
-/// A value as JSON text. The keys are sorted, so their order does not depend on the types.
+/// A value as JSON text without credentials. The keys are sorted, so their order does not depend on
+/// the types.
 pub(crate) fn to_json(value: &impl Serialize) -> String {
     // The conversion fails only for a map whose keys are not strings, and the API has none.
-    serde_json::to_value(value).unwrap_or_default().to_string()
+    let mut json = serde_json::to_value(value).unwrap_or_default();
+    hidden_keys::hide(&mut json);
+    json.to_string()
 }
 
 /// The length of a value as JSON text, without building the text.

@@ -2,10 +2,9 @@
 
 use probity_proto::ResourceKind;
 use probity_proto::v1::ResourceKey;
+use probity_resources::hidden_fields;
 use serde_json::Value;
 use similar::{Algorithm, capture_diff_slices};
-
-use super::hidden_fields;
 
 /// Limit for the work of comparing the changed parts of two documents, in pairs of an old and a new
 /// line. A document may have 100,000 lines. Beyond this limit, the diff shows the whole old part as

@@ -2,4 +2,3 @@
 
 pub mod change_review;
 pub(crate) mod diff;
-mod hidden_fields;

@@ -7,6 +7,7 @@ use probity_core::{State, alerting, path_key, resource_key, slo};
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use probity_proto::{API_VERSION, ResourceKind};
+use probity_resources::hidden_fields;
 use serde_json::Value;
 
 use crate::alerting::{alerts, maintenance};
@@ -14,6 +15,7 @@ use crate::fleet::members;
 use crate::gameday::{game_days, scenarios};
 use crate::incident::incidents;
 use crate::read::convert::{text, time, timestamp, undo};
+use crate::read::hidden_keys::with_real_key;
 use crate::read::item::{Item, named};
 use crate::read::kind::Kind;
 use crate::read::scope::Scope;
@@ -90,7 +92,10 @@ pub(crate) fn find_item(
         // The key of a target can contain slashes.
         (Kind::Alerts, [namespace, source @ .., rule]) => {
             // `PROBE/RULE` names an alert for each target. The one that has fired longest is shown.
-            let named = alerting::named(state, namespace, &format!("{}/{rule}", source.join("/")));
+            let name = format!("{}/{rule}", source.join("/"));
+            let probe = name.trim_start_matches("probe:").split('/').next().unwrap_or_default();
+            let name = with_real_key(state, &[namespace.as_str(), probe], &name);
+            let named = alerting::named(state, namespace, &name);
             let found =
                 named.into_iter().min_by_key(|a| (a.state() != AlertState::Firing, a.since_us))?;
             Some(Picked::made(alerts::alert(state, found)))
@@ -260,6 +265,7 @@ pub(crate) fn event(state: &State, e: &EventRecord) -> Object<wire::Event> {
 }
 
 fn audit(a: AuditRecord) -> Object<wire::Audit> {
+    let kind = a.subject.split_once('/').and_then(|(kind, _)| ResourceKind::from_name(kind));
     named("Audit", &a.namespace, &a.sequence.to_string()).with(wire::Audit {
         sequence: a.sequence,
         at: timestamp(a.at_us),
@@ -268,17 +274,20 @@ fn audit(a: AuditRecord) -> Object<wire::Audit> {
         credential: text(&a.credential),
         action: a.action,
         subject: a.subject,
-        before: changed_fields(&a.before_json),
-        after: changed_fields(&a.after_json),
+        before: changed_fields(kind, &a.before_json),
+        after: changed_fields(kind, &a.after_json),
     })
 }
 
-/// Parses one side of an audit record. Text that is not JSON stays text.
-fn changed_fields(json: &str) -> Option<Value> {
-    let Ok(mut fields) = serde_json::from_str::<Value>(json) else {
-        return text(json).map(Value::String);
-    };
+/// Parses one side of an audit record, and hides the credentials of a resource of this `kind`.
+/// Text that is not JSON stays text.
+fn changed_fields(kind: Option<ResourceKind>, json: &str) -> Option<Value> {
+    let parsed = serde_json::from_str::<Value>(json).ok();
+    let mut fields = parsed.or_else(|| text(json).map(Value::String))?;
     drop_null_fields(&mut fields);
+    if let Some(kind) = kind {
+        hidden_fields::hide(kind, "", &mut fields);
+    }
     Some(fields).filter(|fields| !fields.is_null())
 }
 

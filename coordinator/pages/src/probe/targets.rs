@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use maud::{Html, html};
 use probity_api::{Check, HealthReason, HealthState, Probe};
+use probity_proto::credentials::hide_in_label;
 
 use super::run_details::{newest_bad, reach};
 use crate::health::outage_words::state_age;
@@ -70,12 +71,13 @@ pub(super) fn table(probe: &Probe, uptimes: &BTreeMap<String, TargetUptime>, now
 
 fn row(kind: &str, check: &Check, uptime: Option<&TargetUptime>, now: Now<'_>) -> Html {
     let TargetUptime { day, month } = uptime.copied().unwrap_or_default();
+    let name = hide_in_label(&check.check).into_owned();
     html! {
         tr {
             td { (mark(check_mark(check))) (text(&check.target)) }
             td.nw { (optional(&state_age(&check.health, now))) }
             @for (id, label, share) in [("day", "24 h", day), ("month", "30 days", month)] {
-                td.nw id={ (id) "/" (check.check) } data-l=(label) data-keep[uptime.is_none()] {
+                td.nw id={ (id) "/" (name) } data-l=(label) data-keep[uptime.is_none()] {
                     (share.map_or("–".to_owned(), percent))
                 }
             }

@@ -1,8 +1,10 @@
 //! Handles `silence`, `delete silence` and `ack`.
 
+use probity_coordinator_api::with_real_key;
 use probity_core::admission::Change;
 use probity_core::alerting::matchable;
 use probity_core::path_key;
+use probity_proto::credentials::LABEL_MARKER_START;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::{Acknowledge, AddSilence, Applied, EndSilence};
 use probity_rpc::v1::*;
@@ -17,7 +19,11 @@ impl OperatorService {
         request: Request<SilenceAlertsRequest>,
     ) -> Result<SilenceAlertsReply, Status> {
         let admitted = Admitted::of(&request)?;
-        let asked = request.into_inner();
+        let mut asked = request.into_inner();
+        let names = asked.r#match.values_mut().chain([&mut asked.alert]);
+        for name in Vec::from_iter(names) {
+            self.restore_key(&admitted, &asked.namespace, name).await?;
+        }
         let op = Op::AddSilence(AddSilence {
             namespace: asked.namespace.clone(),
             alert: asked.alert,
@@ -55,7 +61,8 @@ impl OperatorService {
         request: Request<AcknowledgeAlertRequest>,
     ) -> Result<AcknowledgeAlertReply, Status> {
         let admitted = Admitted::of(&request)?;
-        let asked = request.into_inner();
+        let mut asked = request.into_inner();
+        self.restore_key(&admitted, &asked.namespace, &mut asked.alert).await?;
         let op = Op::Acknowledge(Acknowledge {
             namespace: asked.namespace.clone(),
             alert: asked.alert,
@@ -65,6 +72,25 @@ impl OperatorService {
         });
         self.change_alerts(&admitted, &asked.namespace, &asked.request_id, op).await?;
         Ok(AcknowledgeAlertReply {})
+    }
+
+    /// Replaces the hidden form of a target's key in `name`, which the read API has shown.
+    pub(super) async fn restore_key(
+        &self,
+        admitted: &Admitted,
+        namespace: &str,
+        name: &mut String,
+    ) -> Result<(), Status> {
+        if !name.contains(LABEL_MARKER_START) {
+            return Ok(());
+        }
+        admitted.in_namespace(namespace)?;
+        let namespace = namespace.to_owned();
+        let shown = name.clone();
+        let real =
+            self.node.query(move |state, _| with_real_key(state, &[namespace.as_str()], &shown));
+        *name = real.await?;
+        Ok(())
     }
 
     /// Commits a change to the alerts of a namespace, if the caller has the right to do so in that

@@ -40,7 +40,9 @@ impl OperatorService {
     ) -> Result<ApplyReply, Status> {
         let admitted = self.admit_to(&request, &request.get_ref().namespace).await?;
         let asked = request.into_inner();
-        let mut document = document(&asked)?;
+        let mut real = asked.clone();
+        self.restore_key(&admitted, &asked.namespace, &mut real.selector).await?;
+        let mut document = document(&real)?;
         if let Some(start) = start {
             document["spec"]["schedule"]["start"] = json!(start.to_string());
         }

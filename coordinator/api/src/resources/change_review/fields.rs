@@ -8,9 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use probity_core::review::{Findings, Subject};
 use probity_proto::ResourceKind as Kind;
 use probity_proto::text::{printable, shorten};
+use probity_resources::hidden_fields;
 use serde_json::Value;
-
-use crate::resources::hidden_fields;
 
 const VALUE_CHARS_MAX: usize = 200;
 /// Fields of all kinds that identify or describe a resource.
@@ -151,7 +150,9 @@ fn compare(kind: Kind, path: &str, sides: [Option<&Value>; 2], found: &mut Vec<C
     }
     let count = found.len();
     let values = sides.map(|side| side.unwrap_or(&Value::Null));
-    if values.iter().any(|value| value.is_array()) {
+    let is_whole = kind == Kind::Scenario
+        && values.iter().any(|value| hidden_fields::is_secret_command(path, value));
+    if !is_whole && values.iter().any(|value| value.is_array()) {
         let [mut old, mut new] = values.map(items);
         // An inserted or removed item must not make all later ones look changed.
         while !old.is_empty() && old.last() == new.last() {
@@ -266,6 +267,16 @@ mod tests {
             let text = shown(Kind::Probe, path, Some(&value));
             assert_eq!(text.contains("(hidden)"), is_hidden, "{path}");
         }
+    }
+
+    #[test]
+    fn command_with_a_credential_is_listed_whole_and_hidden() {
+        let scenario = |login: &str| json!({"spec": {"steps": [{"run": ["curl", "-u", login]}]}});
+
+        let lines = listed(Kind::Scenario, ["a:hush", "a:shush"].map(scenario));
+
+        let shown = r#"["curl","-u","a:(hidden)"]"#;
+        assert_eq!(lines, [format!("spec.steps[0].run {shown} {shown}")]);
     }
 
     #[test]

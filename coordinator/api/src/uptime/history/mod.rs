@@ -28,6 +28,7 @@ use uptime::{Timing, Uptime};
 use crate::fleet::as_of::as_of;
 use crate::fleet::zones::names::pools_by_label;
 use crate::read::error::{ViewError, not_found};
+use crate::read::hidden_keys::with_real_key;
 use crate::read::incremental::StateReader;
 
 /// Maximum number of checks whose history is read for a single request. If the request names
@@ -185,12 +186,17 @@ pub(crate) async fn answer(
     period: Period,
 ) -> Result<Result<Answer<History>, ViewError>, ProposeError> {
     let key = resource_key(ResourceKind::Probe.name(), &of.namespace, &of.probe);
-    let find =
-        move |state: &State, live: &Live<'_>| state.resources.get(&key).map(|_| as_of(state, live));
-    let Some(as_of) = node.read_state("history", find).await? else {
+    let asked = of.clone();
+    let find = move |state: &State, live: &Live<'_>| {
+        let owner = [asked.namespace.as_str(), asked.probe.as_str()];
+        let target = asked.target.as_ref().map(|shown| with_real_key(state, &owner, shown));
+        state.resources.get(&key).map(|_| (as_of(state, live), target))
+    };
+    let Some((as_of, target)) = node.read_state("history", find).await? else {
         let HistoryOf { namespace, probe, .. } = of;
         return Ok(Err(not_found(format!("no probe {probe:?} in namespace {namespace:?}"))));
     };
+    let of = HistoryOf { target, ..of };
     let by_label = read(node, vec![of.clone()], period, BTreeMap::new());
     let mut body = by_label.await?.pop().unwrap_or_default();
     let pools = node.read_state("history", |state, _| pools_by_label(state)).await?;

@@ -1,6 +1,7 @@
-//! Hides the credentials in the document of a resource, for reviews and diffs.
+//! Hides the credentials in the document of a resource, for reviews, diffs, the audit log and
+//! `describe`.
 //!
-//! Both are often posted in public. Only single values change, so the document keeps its lines.
+//! These are often posted in public. Only single values change, so the document keeps its lines.
 
 use probity_proto::ResourceKind as Kind;
 use probity_proto::credentials::{self, Scope, has_key};
@@ -8,6 +9,10 @@ use probity_proto::secret_refs::{is_credential, is_credential_name};
 use serde_json::Value;
 
 const HIDDEN: &str = "(hidden)";
+/// The text that replaces the path of a receiver's URL.
+const HIDDEN_PATH: &str = "/...";
+/// The fields of a scenario that hold a program and its arguments.
+const COMMANDS: [&str; 3] = ["check", "run", "undoBy"];
 /// The fields below which users choose the names.
 const NAMED_BY_USERS: &str = "annotations form headers json labels metadata parameters";
 /// The fields whose text a probe sends.
@@ -16,9 +21,35 @@ const SENT: [&str; 2] = ["body", "send"];
 const PUBLIC: [&str; 2] = ["secretRef", "tokenUrl"];
 
 /// Hides the credentials in `value`, which stands at a `path` such as `spec.targets[0]`.
-pub(super) fn hide(kind: Kind, path: &str, value: &mut Value) {
+pub fn hide(kind: Kind, path: &str, value: &mut Value) {
     let mut keys = Vec::from_iter(path.split('.').filter_map(|part| part.split('[').next()));
     hide_below(kind, &mut keys, value);
+}
+
+/// Whether [`hide`] has replaced a part of this text. Equal texts can differ in that part.
+pub fn has_hidden_part(text: &str) -> bool {
+    text.contains(HIDDEN) || text.contains(HIDDEN_PATH)
+}
+
+/// Whether the value at `path` is a command with a credential. One of its arguments cannot be shown
+/// alone, because the program and its flags say which argument is secret.
+pub fn is_secret_command(path: &str, value: &Value) -> bool {
+    let field = path.rsplit('.').next().unwrap_or_default();
+    value.as_array().is_some_and(|items| hidden_command(field, items).is_some_and(|h| h != *items))
+}
+
+/// The arguments without their credentials. `None`: the field does not hold a command.
+fn hidden_command(field: &str, items: &[Value]) -> Option<Vec<Value>> {
+    if !COMMANDS.contains(&field) {
+        return None;
+    }
+    // YAML reads an argument such as `5` as a number.
+    let text = |item: &Value| item.as_str().map_or_else(|| item.to_string(), str::to_owned);
+    let texts = Vec::from_iter(items.iter().map(text));
+    let arguments = Vec::from_iter(texts.iter().map(String::as_str));
+    let hidden = credentials::replace_in_arguments(&arguments, HIDDEN);
+    let all = items.iter().zip(arguments).zip(hidden);
+    Some(all.map(|((item, old), new)| if new == old { item.clone() } else { new.into() }).collect())
 }
 
 fn hide_below<'v>(kind: Kind, keys: &mut Vec<&'v str>, value: &'v mut Value) {
@@ -28,6 +59,13 @@ fn hide_below<'v>(kind: Kind, keys: &mut Vec<&'v str>, value: &'v mut Value) {
     }
     match value {
         Value::Array(items) => {
+            let field = keys.last().copied().unwrap_or_default();
+            if kind == Kind::Scenario
+                && let Some(hidden) = hidden_command(field, items)
+            {
+                *items = hidden;
+                return;
+            }
             for item in items {
                 hide_below(kind, keys, item);
             }
@@ -73,7 +111,7 @@ fn hide_in_text(kind: Kind, keys: &[&str], text: &str) -> String {
         && scheme.bytes().all(|byte| byte.is_ascii_alphabetic())
         && let Some((host, _)) = rest.split_once(['/', '?'])
     {
-        return format!("{scheme}://{host}/...");
+        return format!("{scheme}://{host}{HIDDEN_PATH}");
     }
     text.into_owned()
 }
