@@ -264,7 +264,13 @@ pub(crate) fn event(state: &State, e: &EventRecord) -> Object<wire::Event> {
     })
 }
 
-fn audit(a: AuditRecord) -> Object<wire::Audit> {
+fn audit(mut a: AuditRecord) -> Object<wire::Audit> {
+    if a.action == "create"
+        && a.subject.starts_with("Token/")
+        && let Some(readable) = with_expiry_as_time(&a.after_json)
+    {
+        a.after_json = readable;
+    }
     let kind = a.subject.split_once('/').and_then(|(kind, _)| ResourceKind::from_name(kind));
     named("Audit", &a.namespace, &a.sequence.to_string()).with(wire::Audit {
         sequence: a.sequence,
@@ -277,6 +283,14 @@ fn audit(a: AuditRecord) -> Object<wire::Audit> {
         before: changed_fields(kind, &a.before_json),
         after: changed_fields(kind, &a.after_json),
     })
+}
+
+/// The record of a new token has its expiry as a log time, because the core formats no dates.
+fn with_expiry_as_time(record: &str) -> Option<String> {
+    let (token, rest) = record.split_once(") until ")?;
+    let (digits, terms) = rest.split_at(rest.find(';').unwrap_or(rest.len()));
+    let expiry = time(digits.parse().ok()?)?;
+    Some(format!("{token}) until {expiry:.0}{terms}"))
 }
 
 /// Parses one side of an audit record, and hides the credentials of a resource of this `kind`.
@@ -352,4 +366,26 @@ pub(crate) fn revocation(r: &RevocationRecord) -> Object<wire::Revocation> {
         actor: r.actor.clone(),
         reason: text(&r.reason),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn audit_record_shows_the_expiry_of_a_token_as_a_time() {
+        for terms in ["", "; an invitation for 1"] {
+            let record = AuditRecord {
+                action: "create".to_owned(),
+                subject: "Token/t-1".to_owned(),
+                after_json: format!("read as anna (viewer) until 1800000000123456{terms}"),
+                ..AuditRecord::default()
+            };
+
+            let shown = audit(record).status.after;
+
+            let expected = format!("read as anna (viewer) until 2027-01-15T08:00:00Z{terms}");
+            assert_eq!(shown, Some(Value::String(expected)));
+        }
+    }
 }
