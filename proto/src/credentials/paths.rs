@@ -36,8 +36,11 @@ const ID_DIGITS_MIN: usize = 5;
 /// The positions of the keys in the path of one URL, in order. The URL may lack its scheme.
 pub(super) fn find(url: &str) -> Vec<Range<usize>> {
     let url = url.split(['?', '#']).next().unwrap_or_default();
-    let host_at = url.find("://").map_or(0, |at| at + "://".len());
-    let Some((authority, path)) = url[host_at..].split_once('/') else { return Vec::new() };
+    // The id of an episode has the URL of its target with escaped slashes.
+    let is_escaped = !url.contains("://") && url.contains(":%2F%2F");
+    let (scheme_end, slash) = if is_escaped { (":%2F%2F", "%2F") } else { ("://", "/") };
+    let host_at = url.find(scheme_end).map_or(0, |at| at + scheme_end.len());
+    let Some((authority, path)) = url[host_at..].split_once(slash) else { return Vec::new() };
     // A name such as `shop/ping/ID` is not a URL, but `$(params.base)/ping/KEY` is one.
     let is_host = host_at > 0 || authority.contains('.');
     if !is_host && authority.ends_with(char::is_alphanumeric) {
@@ -48,8 +51,8 @@ pub(super) fn find(url: &str) -> Vec<Range<usize>> {
     let mut found = Vec::new();
     let mut before = Vec::new();
     let mut start = url.len() - path.len();
-    for whole in path.split('/') {
-        let segment = whole.split([';', ',', '\'', ')', ']']).next().unwrap_or_default();
+    for whole in path.split(slash) {
+        let segment = whole.split(['/', ';', ',', '\'', ')', ']']).next().unwrap_or_default();
         let end = start + segment.len();
         if let Some(token) = bot_token(segment) {
             found.push(end - token.len()..end);
@@ -57,7 +60,7 @@ pub(super) fn find(url: &str) -> Vec<Range<usize>> {
             found.push(start..end);
         }
         before.push(segment);
-        start += whole.len() + 1;
+        start += whole.len() + slash.len();
     }
     found
 }

@@ -42,6 +42,7 @@ fn keys_in_paths_are_hidden() {
         "https://discord.com/api/webhooks/112233445566778899/«Qm7xT2-vLp9Rk4_Wz8Hc3Nf6»/slack",
         "(https://hc-ping.com/«11111111-2222-4333-8444-555555555555»), twice",
         "hc-ping.com/«Qm7xT2vLp9Rk4Wz8Hc3Nf6»/backup",
+        "shop/probe:a%2Fhttp:%2F%2Fa.test%2Fping%2F«Qm7xT2vLp9Rk4Wz8Hc3Nf6»/down#1",
         "https://nosnch.in/«c2354d53d2»",
         "https://mainnet.infura.io/v3/«3f9a0c7be1d24a58b6e0c9d7f1a2b3c4»",
         "https://chat.test/hooks/«x7k2m9q4w8e1r5t3y6u0i2o4p7»?token=«abc»",
