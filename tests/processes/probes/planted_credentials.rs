@@ -5,12 +5,33 @@
 
 use std::path::Path;
 
+use probity_proto::ResourceKind;
+use probity_proto::credentials::hide_in_label;
 use serde_json::{Value, json};
 
 use crate::harness::collector::Collector;
 use crate::harness::{Cluster, Recorder, Response, answers_text, wait_for};
 
 const PLANTED: &str = "Planted";
+/// A key in a path counts only if it looks random.
+const RANDOM: &str = "x7Qm2Lp9Rk4Wz8";
+const PAGES: &str = "/ /probes /probes/uptime /zones /slos /slos/default/requests /incidents \
+    /incidents/default/1 /alerting /gamedays /drills /fleet /status-pages /metrics";
+/// The commands that show no definition, also with `-o json`.
+const REPORTS: [&str; 12] = [
+    "status",
+    "zones",
+    "events",
+    "audit",
+    "uptime",
+    "get alerts",
+    "get episodes",
+    "get incidents",
+    "get silences",
+    "get undelivered",
+    "describe incident 1",
+    "history several",
+];
 
 fn document(kind: &str, name: &str, spec: Value) -> String {
     let metadata = json!({"name": name});
@@ -32,11 +53,16 @@ fn probes(site: &Recorder, round: u32) -> String {
         let headers = json!({"X-Api-Key": value("Header")});
         json!({"target": url(""), "http": {"method": "POST", "headers": headers, field: content}})
     };
-    let several = [url("news"), url(&format!("stock?token={}", value("Listed")))];
+    let several = [
+        url("news"),
+        url(&format!("stock?token={}", value("Listed"))),
+        url(&format!("ping/{}", value(RANDOM))),
+    ];
     let steps = [json!({"url": url(&format!("cart?sig={}", value("Step")))})];
     [
         probe("query", json!({"target": url(&format!("a?api_key={}", value("Query")))})),
         probe("path", json!({"target": url(&format!("a;jsessionid={}", value("Path")))})),
+        probe("bot", json!({"target": url(&format!("bot123456:{}/getMe", value(RANDOM)))})),
         probe("several", json!({"targets": several})),
         probe("steps", json!({"target": url(""), "http": {"requests": steps}})),
         probe("body", post("body", json!(json!({"password": value("Body")}).to_string()))),
@@ -46,18 +72,13 @@ fn probes(site: &Recorder, round: u32) -> String {
     .concat()
 }
 
-fn receivers(hook: &Recorder) -> String {
-    let url = |path: &str| format!("http://{}/{path}", hook.address);
-    [
-        document(
-            "Receiver",
-            "hook",
-            json!({"webhook": {"url": url(&format!("hook?key={PLANTED}Hook"))}}),
-        ),
-        document("Receiver", "manager", json!({"alertmanager": {"urls": [url("")]}})),
-        document("Route", "all", json!({"receivers": ["hook", "manager"]})),
-    ]
-    .concat()
+/// The probes, and resources of each kind.
+fn resources(site: &Recorder, hook: &Recorder, round: u32) -> String {
+    let others = include_str!("planted_credentials.yaml")
+        .replace("SITE", &site.address.to_string())
+        .replace("HOOK", &hook.address.to_string())
+        .replace("ROUND", &round.to_string());
+    probes(site, round) + &others
 }
 
 /// A site whose error page quotes the request's parameter, and shows passwords of its own.
@@ -66,7 +87,7 @@ fn start_site() -> Recorder {
         let quoted = request.path.split_once('=').map_or("", |(_, value)| value);
         let page = format!(
             "rejected {quoted}: postgres://app:{PLANTED}Login@db, password={PLANTED}Pair \
-             {{\"token\": \"{PLANTED}Json\"}} Bearer {PLANTED}Bearer"
+             {{\"token\": \"{PLANTED}Json\"}} Bearer {PLANTED}Bearer curl -u a:{PLANTED}Flag"
         );
         Response::new(500, &page)
     })
@@ -79,24 +100,77 @@ fn assert_clean(what: &str, output: &str) {
     assert!(found.is_empty(), "{what} shows a credential: {found:#?}");
 }
 
-fn assert_clean_commands(cluster: &Cluster, next: &Path) {
-    let next = next.to_str().expect("a path");
-    for args in [
-        &["get", "probes"][..],
-        &["status"],
-        &["get", "alerts"],
-        &["get", "incidents"],
-        &["get", "audit"],
-        &["describe", "probe", "query"],
-        &["describe", "probe", "several"],
-        &["get", "receivers"],
-        &["describe", "receiver", "hook"],
-        &["diff", "-f", next],
-        &["diff", "-f", next, "-o", "markdown"],
-    ] {
-        let said = cluster.client.run(args);
-        assert_clean(&args.join(" "), &(said.out + &said.err));
+#[track_caller]
+fn assert_clean_command(cluster: &Cluster, args: &[&str]) {
+    let said = cluster.client.run(args);
+    assert!(!said.out.is_empty(), "{args:?}: {said:?}");
+    assert_clean(&args.join(" "), &(said.out + &said.err));
+}
+
+/// Searches the outputs about each resource. Its definition stays whole in JSON and on its page.
+fn assert_clean_resources(cluster: &Cluster) {
+    for kind in ResourceKind::ALL {
+        assert_clean_command(cluster, &["get", kind.plural(), "-o", "wide"]);
+        let list = cluster.client.json(&["get", kind.plural()]).expect("a list");
+        let items = list["items"].as_array().expect("items");
+        assert!(!items.is_empty(), "the test plants nothing in {}", kind.plural());
+        for item in items {
+            let name = item["metadata"]["name"].as_str().expect("a name");
+            assert_clean(name, &item["status"].to_string());
+            let args = ["describe", kind.singular(), name];
+            assert_clean_command(cluster, &args);
+            assert_clean(name, &cluster.client.json(&args).expect(name)["status"].to_string());
+            if kind == ResourceKind::Probe {
+                let path = format!("/probes/default/{name}");
+                assert_clean(&path, &without_definition(&page(cluster, &path)));
+            }
+        }
     }
+}
+
+fn page(cluster: &Cluster, path: &str) -> String {
+    answers_text(cluster.http(0).port(), path).expect(path)
+}
+
+fn without_definition(page: &str) -> String {
+    let (before, rest) = page.split_once("<summary>Definition</summary>").expect("a definition");
+    let (_, after) = rest.split_once("</details>").expect("the end of the definition");
+    [before, after].concat()
+}
+
+fn assert_clean_reports(cluster: &Cluster, next: &Path) {
+    let reports = REPORTS.map(|command| Vec::from_iter(command.split(' ')));
+    let diff = vec!["diff", "-f", next.to_str().expect("a path")];
+    assert_clean_command(cluster, &[&diff[..], &["-o", "markdown"][..]].concat());
+    for args in reports.into_iter().chain([diff]) {
+        assert_clean_command(cluster, &args);
+        assert_clean_command(cluster, &[&args[..], &["-o", "json"][..]].concat());
+    }
+    assert_clean_command(cluster, &["slo", "explain", "requests"]);
+}
+
+/// Runs the commands that address one target, with its key as JSON shows it and with its URL.
+fn assert_target_has_both_names(cluster: &Cluster, url: &str) {
+    let shown = hide_in_label(url).into_owned();
+    let alert = format!("probe:several/{shown}/down");
+    cluster.client.wait_json(&alert, &["get", "alerts"], |list| {
+        let mut items = list["items"].as_array().into_iter().flatten();
+        items.any(|item| item["metadata"]["name"] == alert && item["status"]["state"] == "firing")
+    });
+    assert_clean_command(cluster, &["describe", "alert", &alert]);
+    for key in [shown.as_str(), url] {
+        let name = format!("probe/several/{key}");
+        for command in ["describe", "history", "ack"] {
+            assert_clean_command(cluster, &[command, &name]);
+        }
+    }
+    let name = format!("probe/several/{shown}");
+    let silenced = cluster.client.run(&["silence", &name, "--for", "1h", "--reason", "test"]);
+    assert_eq!(silenced.code, 0, "{silenced:?}");
+    assert!(!silenced.err.contains("matches no alert"), "{silenced:?}");
+    assert_clean_command(cluster, &["pause", &name, "--for", "1h", "--reason", "test"]);
+    let resumed = cluster.client.run(&["resume", &name]);
+    assert!(resumed.out.contains("runs again"), "{resumed:?}");
 }
 
 #[test]
@@ -106,30 +180,39 @@ fn no_output_shows_a_planted_credential() {
     let prober = cluster.prober("p1", "");
     let (site, hook) = (start_site(), Recorder::start());
     let next = dir.path().join("next.yaml");
-    std::fs::write(&next, probes(&site, 2) + &receivers(&hook)).expect("a file");
+    std::fs::write(&next, resources(&site, &hook, 2)).expect("a file");
     let notified = || {
         let bodies = hook.requests().into_iter().map(|request| request.body);
         String::from_utf8_lossy(&Vec::from_iter(bodies).join(&b'\n')).into_owned()
     };
     let exported = || String::from_utf8_lossy(&collector.bytes()).into_owned();
 
-    cluster.client.apply(dir.path(), &(probes(&site, 1) + &receivers(&hook)));
+    cluster.client.apply(dir.path(), &resources(&site, &hook, 1));
 
-    for part in ["stock?token=", "\"query\"", "\"path\"", "\"steps\"", "\"form\"", "password="] {
+    for part in ["stock?token=", "/ping/", "password="] {
         wait_for(part, || notified().find(part));
     }
-    for part in ["api_key=", "jsessionid=", "stock?token="] {
+    for probe in ["query", "path", "bot", "steps", "form"] {
+        wait_for(probe, || notified().find(&format!("\"{probe}\"")));
+    }
+    for part in ["api_key=", "jsessionid=", "stock?token=", "bot123456:"] {
         wait_for(part, || exported().find(part));
     }
     assert_ne!(site.count("/a?api_key=Planted1Query"), 0, "the site gets its key");
+    let listed = format!("http://{}/stock?token=Planted1Listed", site.address);
+    assert_target_has_both_names(&cluster, &listed);
+    assert_clean_resources(&cluster);
+    assert_clean_reports(&cluster, &next);
+    for path in PAGES.split(' ') {
+        assert_clean(path, &page(&cluster, path));
+    }
+    cluster.client.apply(dir.path(), &resources(&site, &hook, 2));
+    assert_clean_command(&cluster, &["audit"]);
+    assert_clean_command(&cluster, &["audit", "-o", "json"]);
     assert_clean("notifications", &notified());
     assert_clean("telemetry", &exported());
-    assert_clean_commands(&cluster, &next);
-    for path in ["/", "/probes", "/metrics"] {
-        assert_clean(path, &answers_text(cluster.http(0).port(), path).expect(path));
-    }
     assert_clean("the prober's log", &prober.log());
     assert_clean("the coordinator's log", &cluster.server(0).log());
     let definition = cluster.client.run(&["get", "probe", "query", "-o", "yaml"]).out;
-    assert!(definition.contains("api_key=Planted1Query"), "{definition}");
+    assert!(definition.contains("api_key=Planted2Query"), "{definition}");
 }
