@@ -85,15 +85,8 @@ enum Benchmark {
         kills: usize,
     },
     /// Time from a failed answer of a target to the arrival of its alert at the receiver, with
-    /// three members and a prober
-    Notify {
-        /// Number of alerts to fire within one minute, and then within one second
-        #[arg(long, default_value_t = 1_000)]
-        alerts: usize,
-        /// Measure only how long unrelated pages take when all alerts fire within one second
-        #[arg(long)]
-        only_storm: bool,
-    },
+    /// three members; then a storm of alerts, compared with Alertmanager if it is installed
+    Notify(notify::Options),
     /// How late real runs start during a drill of all probes, and without one; needs nginx and knot
     Drill {
         /// Number of HTTPS probes
@@ -219,7 +212,7 @@ impl Benchmark {
         match self {
             Benchmark::Control { .. }
             | Benchmark::Failover { .. }
-            | Benchmark::Notify { .. }
+            | Benchmark::Notify(_)
             | Benchmark::Drill { .. }
             | Benchmark::Review { .. }
             | Benchmark::Slos(_)
@@ -252,17 +245,6 @@ fn main() -> ExitCode {
     }
 }
 
-async fn notify(
-    probity: &Path,
-    alerts: usize,
-    only_storm: bool,
-) -> Result<(), Box<dyn std::error::Error>> {
-    if !only_storm {
-        notify::run(probity, alerts.max(1)).await?;
-    }
-    storm::run(probity, alerts.max(1)).await
-}
-
 async fn bench(cli: Cli) -> ExitCode {
     let probity = cli
         .probity
@@ -281,7 +263,7 @@ async fn bench(cli: Cli) -> ExitCode {
                 .await
         }
         Benchmark::Failover { network, kills } => failover::run(&probity, network, kills).await,
-        Benchmark::Notify { alerts, only_storm } => notify(&probity, alerts, only_storm).await,
+        Benchmark::Notify(options) => notify::run(&probity, &options).await,
         Benchmark::Review { probes } => review::run(&probity, probes).await,
         Benchmark::Drill { probes, rounds } => drill::run(&probity, probes.max(1), rounds).await,
         Benchmark::Slos(options) => slos::run(&probity, options).await,

@@ -19,6 +19,7 @@ use tokio::net::{TcpListener, TcpStream};
 
 use crate::cluster::{Cluster, Process};
 use crate::stats::{median, percentile, print_table};
+use crate::storm;
 
 type Error = Box<dyn std::error::Error>;
 
@@ -65,7 +66,26 @@ struct Times {
 
 type Shared = Arc<Mutex<Times>>;
 
-pub(crate) async fn run(probity: &Path, alerts: usize) -> Result<(), Error> {
+#[derive(Debug, clap::Args)]
+pub(crate) struct Options {
+    /// Number of alerts to fire within one minute, before the storm
+    #[arg(long, default_value_t = 1_000)]
+    alerts: usize,
+    /// Measure only the storm
+    #[arg(long)]
+    only_storm: bool,
+    #[command(flatten)]
+    storm: storm::Plan,
+}
+
+pub(crate) async fn run(probity: &Path, options: &Options) -> Result<(), Error> {
+    if !options.only_storm {
+        measure_latency(probity, options.alerts.max(1)).await?;
+    }
+    storm::run(probity, &options.storm).await
+}
+
+async fn measure_latency(probity: &Path, alerts: usize) -> Result<(), Error> {
     let times = Shared::default();
     let (target, receiver) = (listen().await?, listen().await?);
     let resources = resources(alerts, target.local_addr()?.port(), receiver.local_addr()?.port());
@@ -74,7 +94,7 @@ pub(crate) async fn run(probity: &Path, alerts: usize) -> Result<(), Error> {
     tokio::spawn(serve(receiver, move |_, body| take_notification(&of_receiver, body)));
     let cluster = Cluster::start(probity).await?;
     let dir = tempfile::tempdir()?;
-    let _prober = start_prober(probity, dir.path(), &cluster.servers)?;
+    let _prober = start_prober(probity, "e1", dir.path(), &cluster.servers)?;
     apply(&cluster, resources).await?;
     println!("{alerts} probes fail once a minute; waiting for their alerts");
     let deadline = Instant::now() + 2 * MINUTE + GRACE;
@@ -123,7 +143,7 @@ fn lock(times: &Shared) -> std::sync::MutexGuard<'_, Times> {
     times.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-pub(crate) async fn listen() -> std::io::Result<TcpListener> {
+async fn listen() -> std::io::Result<TcpListener> {
     TcpListener::bind("127.0.0.1:0").await
 }
 
@@ -146,17 +166,18 @@ fn resources(alerts: usize, target: u16, receiver: u16) -> String {
 
 pub(crate) fn start_prober(
     probity: &Path,
+    name: &str,
     dir: &Path,
     servers: &[String],
 ) -> Result<Process, Error> {
-    let config = dir.join("prober.yaml");
+    let config = dir.join(format!("{name}.yaml"));
     let text = format!(
-        "name: e1\ncoordinators: {servers:?}\ndataDir: {}\nallowLoopback: true\n\
+        "name: {name}\ncoordinators: {servers:?}\ndataDir: {}\nallowLoopback: true\n\
          selfCheck: {{route: false, resolver: false}}\n",
-        dir.join("data").display()
+        dir.join(name).display()
     );
     std::fs::write(&config, text)?;
-    let log = std::fs::File::create(dir.join("prober.log"))?;
+    let log = std::fs::File::create(dir.join(format!("{name}.log")))?;
     let child = Command::new(probity)
         .args(["prober", "--insecure", "--config"])
         .arg(config)
@@ -169,7 +190,7 @@ pub(crate) fn start_prober(
 }
 
 /// Answers each request with the status that `answer` returns for its path and body.
-pub(crate) async fn serve(
+async fn serve(
     listener: TcpListener,
     answer: impl Fn(&str, &[u8]) -> u16 + Clone + Send + 'static,
 ) {
