@@ -392,8 +392,14 @@ impl Conversion<'_> {
             Some(self.secret(at, key.written, &format!("{name} {}", key.name), &content))
         });
         let path = &with_path[origin.len()..];
-        let segments =
-            path.split('/').map(|segment| self.hide_variables(at, segment, is_credential_name));
+        // Nobody reviews each URL of an import, so any segment that looks like a key is a secret.
+        let segments = path.split('/').map(|segment| {
+            if !has_key(segment) {
+                return self.hide_variables(at, segment, is_credential_name);
+            }
+            let content = "the decoded segment of this URL's path that looks like a key";
+            reference(&self.secret(at, segment, &format!("{name} path"), content))
+        });
         let mut public = format!("{origin}{}", Vec::from_iter(segments).join("/"));
         for part in query.split_inclusive(['?', '&']) {
             let (pair, joint) = part.split_at(part.trim_end_matches(['?', '&']).len());
