@@ -10,6 +10,7 @@
 //! still change between batches. If the round has not reached a record yet, the table encodes the
 //! record before changing it. So the round still gets the old value.
 
+mod journal;
 mod row_map;
 
 use std::collections::VecDeque;
@@ -20,6 +21,7 @@ use compact_str::CompactString;
 use probity_proto::key;
 use siphasher::sip::SipHasher13;
 
+use journal::Journal;
 use row_map::{RowId, RowMap};
 
 /// The key of a record in a table. A key of up to 24 bytes is stored inline, so a search can
@@ -31,6 +33,8 @@ pub trait Record: prost::Message + Default + Clone + PartialEq {
     /// The number that identifies this record type's table. It is part of the keys on disk, so it
     /// must never change.
     const TABLE: u32;
+    /// How many changes the table remembers for [`Table::changed_since`].
+    const JOURNAL_MAX: usize = 0;
     /// The key of the row, unique in the table. Numbers are zero-padded (see [`number_key`]) so
     /// that they sort.
     fn key(&self) -> Key;
@@ -159,6 +163,7 @@ pub struct Table<R> {
     frozen: Option<Frozen>,
     /// Grows with each change.
     revision: u64,
+    journal: Journal,
     /// The last record that [`Table::recycle`] removed.
     spare: Option<R>,
 }
@@ -172,6 +177,7 @@ impl<R> Default for Table<R> {
             round: 1,
             frozen: None,
             revision: 0,
+            journal: Journal::default(),
             spare: None,
         }
     }
@@ -229,6 +235,7 @@ impl<R: Record> Table<R> {
     fn touch(&mut self, id: RowId) -> Option<&mut R> {
         let (key, row) = self.rows.at_mut(id)?;
         self.revision += 1;
+        self.journal.add(id, R::JOURNAL_MAX);
         if row.changed != self.round {
             if let Some(frozen) = &mut self.frozen {
                 let early = frozen.encode(key, row, self.round);
@@ -248,6 +255,7 @@ impl<R: Record> Table<R> {
             (id, Some(row)) => self.touch(id).map(|old| std::mem::replace(old, row.record)),
             (id, None) => {
                 self.revision += 1;
+                self.journal.add(id, R::JOURNAL_MAX);
                 self.dirty.push(id);
                 None
             }
@@ -330,6 +338,25 @@ impl<R: Record> Table<R> {
     /// only in this process.
     pub fn revision(&self) -> u64 {
         self.revision
+    }
+
+    /// The position after the latest change, for [`Table::changed_since`]. Like the revision, it is
+    /// valid only in this process, and only until the state is loaded again.
+    pub fn journal_end(&self) -> u64 {
+        self.journal.end()
+    }
+
+    /// The records that were added or changed after `position`, some of them repeatedly. `None` if
+    /// the table no longer remembers all of them.
+    pub fn changed_since(&self, position: u64) -> Option<impl Iterator<Item = &R>> {
+        Some(self.journal.since(position)?.filter_map(|id| self.record_at(id)))
+    }
+
+    /// About `count` records from all parts of the table, or all of a smaller table. Members can
+    /// get different records, so a command must not use this.
+    pub(crate) fn sample(&self, count: usize) -> impl Iterator<Item = &R> {
+        let step = self.len().div_ceil(count).max(1);
+        self.rows.ids().step_by(step).filter_map(|id| self.record_at(id))
     }
 
     /// Number of rows.

@@ -65,6 +65,7 @@ mod runners;
 mod second_looks;
 mod sickness;
 mod slo_sources;
+mod storms;
 mod undelivered;
 mod upgrade;
 mod uptime;

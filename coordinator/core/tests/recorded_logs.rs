@@ -19,7 +19,7 @@ use std::path::Path;
 use flate2::write::GzEncoder;
 use flate2::{Compression, Crc};
 use probity_core::checks::pace;
-use probity_core::{Record, State, account, apply, next_deadline};
+use probity_core::{COMMAND_VERSION, Record, State, account, apply, next_deadline};
 use probity_proto::v1::*;
 use prost::Message;
 
@@ -189,4 +189,43 @@ fn logs_of_the_last_release_give_the_same_decisions() {
     let files = std::fs::read_dir(dir).expect("the fixtures").map(|e| e.expect("a file").path());
     let entries: usize = files.map(|path| replay_file(&path, "")).sum();
     assert!(entries > 1_000, "only {entries} entries were replayed");
+}
+
+/// Applies the logs of a file under one command version, or each under its own. Returns who was
+/// notified of which alert, with the number of the log.
+fn notified(path: &Path, version: Option<u32>) -> BTreeSet<(usize, String, String)> {
+    let text = format!("\n{}", unpack(path));
+    let (mut state, mut log, mut last_index) = (State::new(), 0, 0);
+    let mut found = BTreeSet::new();
+    for record in text.split("\n> ").skip(1) {
+        let entry = record.lines().next().expect("an entry");
+        let (index, hex) = entry.split_once(' ').expect("an index and a command");
+        let index: u64 = index.parse().expect("an index");
+        if index <= std::mem::replace(&mut last_index, index) {
+            (state, log) = (State::new(), log + 1);
+        }
+        let mut command = Command::decode(&from_hex(hex)[..]).expect("a command");
+        if let (Some(command::Op::InitCluster(init)), Some(version)) = (&mut command.op, version) {
+            init.version = version;
+        }
+        apply(&mut state, index, &command);
+        found.extend(state.outbox.iter().filter(|row| row.offered).filter_map(|row| {
+            Some((log, row.episode.rsplit_once('#')?.0.to_owned(), row.receiver.clone()))
+        }));
+    }
+    found
+}
+
+#[test]
+fn logs_of_the_last_release_notify_the_same_receivers_under_todays_rules() {
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/logs");
+    let (mut compared, mut lost) = (0, Vec::new());
+    for path in std::fs::read_dir(dir).expect("the fixtures").map(|e| e.expect("a file").path()) {
+        let (before, now) = (notified(&path, None), notified(&path, Some(COMMAND_VERSION)));
+        compared += before.len();
+        lost.extend(before.difference(&now).map(|one| format!("{}: {one:?}", path.display())));
+    }
+
+    assert_eq!(lost, Vec::<String>::new());
+    assert!(compared > 100, "only {compared} notifications were compared");
 }

@@ -413,10 +413,10 @@ mod tests {
             ..RouteSpec::default()
         };
         let mut state = State::new();
-        state.resources.put(resource("SLO", "web", Spec::Slo(SloSpec::default())));
-        state.resources.put(resource("Receiver", "pager", Spec::Receiver(ReceiverSpec::default())));
-        state.resources.put(resource("Route", "pages", Spec::Route(route("page"))));
-        state.resources.put(resource("Route", "urgent", Spec::Route(route("critical"))));
+        state.put_resource(resource("SLO", "web", Spec::Slo(SloSpec::default())));
+        state.put_resource(resource("Receiver", "pager", Spec::Receiver(ReceiverSpec::default())));
+        state.put_resource(resource("Route", "pages", Spec::Route(route("page"))));
+        state.put_resource(resource("Route", "urgent", Spec::Route(route("critical"))));
         let status = FixedState::of(state)
             .read("/api/v1/status", &Scope::of(&Caller::local(String::new())))
             .expect("a status");

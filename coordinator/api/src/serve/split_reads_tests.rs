@@ -188,7 +188,7 @@ fn some_of_each(count: u64) -> State {
     let namespace = || "shop".to_owned();
     for n in 0..count {
         let name = format!("n{n:04}");
-        state.resources.put(Resource {
+        state.put_resource(Resource {
             kind: "Receiver".to_owned(),
             namespace: namespace(),
             name: name.clone(),

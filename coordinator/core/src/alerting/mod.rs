@@ -39,11 +39,14 @@ use probity_proto::v1::{
 
 use crate::refusal::refused;
 pub use crate::state::alert_source::{AlertSource, HasSource, shown_state};
-use crate::state::{State, resource_key};
+use crate::state::route_index::Trait;
+use crate::state::{Rule, State, resource_key};
 use crate::table::path_key;
+use alerts::scope::Scope;
 use built_in::lost_pages;
 use conditions::renewals;
 use muting::{after_maintenance, outlasting};
+use pages::storm;
 
 // Short paths for other crates. The core itself names the folder.
 pub use alerts::catalog::{names_of_warning, warning_kinds};
@@ -62,7 +65,7 @@ pub use outbox::{senders, stage, undelivered};
 pub use recipients::{routes, urgent};
 
 /// Runs the stages that follow the alerts. Each reads the records of those before it.
-/// Returns the namespaces whose alerts were routed again.
+/// Returns the namespaces whose pages were planned.
 pub(crate) fn advance(state: &mut State) -> BTreeSet<String> {
     outlasting::update(state);
     let due = outages::take_due(state);
@@ -71,56 +74,86 @@ pub(crate) fn advance(state: &mut State) -> BTreeSet<String> {
     incidents::joining::update(state, after_maintenance::is_excused);
     let recurred = std::mem::take(&mut state.current.recurred_rows);
     pages::take_back(state, &recurred, &[]);
-    let changed = changed_namespaces(state);
-    for namespace in &changed {
-        pages::address(state, namespace);
-        holds::update(state, namespace);
-        pages::follow_episodes(state, namespace);
+    pages::follow_deliveries(state);
+    dependents::recheck(state);
+    recheck_hours(state);
+    let is_round = take_timers(state);
+    let requests = std::mem::take(&mut state.current.rechecked);
+    let scopes = Scope::all(state, requests);
+    for scope in &scopes {
+        pages::address(state, scope);
+        holds::update(state, scope);
+        pages::follow_episodes(state, scope);
     }
-    if !changed.is_empty() {
+    if !scopes.is_empty() {
         holds::set_timer(state);
     }
-    // A storm has thousands of deliveries, and each needs only this last step.
-    for namespace in std::mem::take(&mut state.current.routed).union(&changed) {
+    let mut planned = std::mem::take(&mut state.current.routed);
+    for Scope { namespace, .. } in scopes {
+        if !planned.contains(&namespace) && storm::is_in_namespace(state, &namespace) {
+            pages::plan_at(state, state.now());
+        } else {
+            planned.insert(namespace);
+        }
+    }
+    for namespace in &planned {
         pages::update(state, namespace);
         outbox::deleted_receivers::prune(state, &probity_proto::key::prefix(&[namespace]));
     }
     // Only now does the outbox show what is left to send about the episodes that have just ended.
-    if std::mem::take(&mut state.current.is_trim_due) {
-        alerts::retention::trim(state, &outbox::with_waiting_resolves(state));
-        outbox::deleted_receivers::prune(state, "");
+    let is_trim_due = std::mem::take(&mut state.current.is_trim_due);
+    if is_round || !storm::is_in_cluster(state) {
+        if is_trim_due || state.meta().is_trim_due {
+            state.meta_mut().is_trim_due = false;
+            alerts::retention::trim(state, &outbox::with_waiting_resolves(state));
+            outbox::deleted_receivers::prune(state, "");
+        }
+    } else if is_trim_due {
+        state.meta_mut().is_trim_due = true;
+        pages::plan_at(state, state.now());
     }
-    changed
+    planned
 }
 
-/// The namespaces in which an alert, an outage, a hold or a route has changed. If a timer is due,
-/// these are all that have episodes.
-fn changed_namespaces(state: &mut State) -> BTreeSet<String> {
-    dependents::recheck(state);
-    let prefixes = std::mem::take(&mut state.current.held_alerts);
-    // Namespaces have no characters that a key would escape.
-    let mut changed: BTreeSet<String> =
-        prefixes.iter().filter_map(|at| Some(at.split_once('/')?.0.to_owned())).collect();
-    // A failed delivery can open a route that is closed.
-    let has_hours = |namespace: &&String| {
-        routes::of_namespace(state, namespace).any(|(_, route)| route.hours.is_some())
-    };
-    changed.extend(state.current.routed.iter().filter(has_hours).cloned());
+/// If a timer is due, has the pages of all namespaces planned, and returns `true`. The end of a
+/// hold also has all their alerts routed again.
+fn take_timers(state: &mut State) -> bool {
     let is_route_due = pages::next_deadline(state).is_some_and(|at| at <= state.now());
-    if holds::expire(state) || is_route_due {
-        holds::set_timer(state);
-        state.meta_mut().routes_due_at_us = 0;
-        changed.extend(state.episodes.iter().map(|episode| episode.namespace.clone()));
+    let is_hold_due = holds::expire(state);
+    if !is_hold_due && !is_route_due {
+        return false;
     }
-    changed
+    holds::set_timer(state);
+    state.meta_mut().routes_due_at_us = 0;
+    let routes_all = is_hold_due || !state.follows(Rule::OnlyWhatChanged);
+    for namespace in BTreeSet::from_iter(state.episodes.iter().map(|e| &e.namespace)) {
+        if routes_all {
+            state.current.recheck_namespace(namespace);
+        }
+        state.current.routed.insert(namespace.clone());
+    }
+    true
+}
+
+/// A route that opens, or a notification that fails, can change which routes take an alert.
+fn recheck_hours(state: &mut State) {
+    for namespace in state.current.routed.clone() {
+        if state.index.routes.has(&namespace, Trait::Hours) {
+            state.current.recheck_namespace(&namespace);
+        }
+    }
 }
 
 /// Has the next command examine everything, after a change outside of a command.
 pub(crate) fn examine_all(state: &mut State) {
     let now = state.now();
+    let follows_changes = state.follows(Rule::OnlyWhatChanged);
     let meta = state.meta_mut();
     meta.calm_due_at_us = now;
     meta.routes_due_at_us = now;
+    if follows_changes {
+        meta.holds_due_at_us = now;
+    }
 }
 
 /// Records the test of a receiver. Each test takes two commands, and this function handles both.
@@ -163,7 +196,7 @@ pub(crate) fn record_test(
 pub(crate) fn on_resources_changed(state: &mut State, changed: &[&ResourceKey]) {
     for key in changed.iter().filter(|key| key.kind == ResourceKind::Route) {
         pages::opening::on_route_changed(state, &key.namespace, &key.name);
-        state.current.recheck_holds(&[&key.namespace]);
+        state.current.recheck_namespace(&key.namespace);
     }
     // An urgent alert holds back others only if it has a receiver, so holds are checked again.
     for key in changed.iter().filter(|key| key.kind == ResourceKind::Receiver) {
@@ -171,7 +204,7 @@ pub(crate) fn on_resources_changed(state: &mut State, changed: &[&ResourceKey]) 
         lost_pages::on_receiver_changed(state, &key.namespace, &key.name);
         // The result of the last test is outdated: a changed receiver can answer differently.
         state.receiver_tests.remove(&path_key([&key.namespace, &key.name]));
-        state.current.recheck_holds(&[&key.namespace]);
+        state.current.recheck_namespace(&key.namespace);
         state.current.routed.insert(key.namespace.clone());
     }
 }

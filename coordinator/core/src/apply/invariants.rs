@@ -406,6 +406,7 @@ fn derived(state: &State, found: &mut Found) {
     state.check_alerts.iter().for_each(|c| index.add_check_alerts(c));
     state.resources.iter().for_each(|r| index.add_resource(r));
     state.objectives.iter().for_each(|o| index.add_objective(o));
+    state.episodes.iter().for_each(|e| index.episodes.add(e));
     state.audit.iter().for_each(|a| index.audit.add(a));
     state.events.iter().for_each(|e| index.events.add_event(e));
     state.game_days.iter().for_each(|d| index.add_game_day(d));

@@ -49,7 +49,8 @@ pub fn apply(state: &mut State, index: u64, command: &Command) -> CommandResult 
     let command = &*fitted;
     let before = state.now();
     let pass_goes_on = matches!(command.op, Some(Op::Tick(_)));
-    state.current = CurrentCommand { pass_goes_on, ..CurrentCommand::default() };
+    let has_only_attempts = matches!(command.op, Some(Op::EffectsDone(_)));
+    state.current = CurrentCommand { pass_goes_on, has_only_attempts, ..CurrentCommand::default() };
     migrations::convert(state);
     if command.time_us > before {
         state.meta_mut().time_us = command.time_us;
@@ -251,8 +252,8 @@ fn follow_up(state: &mut State, before: i64) {
 
 /// Routes the alerts that have changed, and shows the facts so far to the game days.
 fn follow_alerts(state: &mut State) {
-    let changed = alerting::advance(state);
-    if unrouted_pages::update(state, &changed) {
+    let planned = alerting::advance(state);
+    if unrouted_pages::update(state, &planned) {
         alerting::advance(state);
     }
     gameday::advance(state);

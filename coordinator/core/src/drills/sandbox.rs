@@ -41,8 +41,7 @@ impl Sandbox {
         state.meta_mut().time_us = copy.since_us;
         let resources = records::rules(real, drill);
         for resource in resources.iter().map(|resource| only_rules(resource)) {
-            state.index.add_resource(&resource);
-            state.resources.put(resource);
+            state.put_resource(resource);
         }
         let original = real.checks.get(&drill.check).cloned().unwrap_or_default();
         let timeout_us = original.spec.as_ref().map_or(0, |spec| spec.timeout_us);

@@ -58,9 +58,8 @@ pub(crate) fn apply(
     let mut probes = grants::give(state, command, op);
     for key in &op.delete {
         if let Some(old) =
-            state.resources.remove(&resource_key(&key.kind, &key.namespace, &key.name))
+            state.remove_resource(&resource_key(&key.kind, &key.namespace, &key.name))
         {
-            state.index.remove_resource(&old);
             note_probe(&old, &mut probes);
             slo_alerts::on_deleted(state, &old, op.purge);
             windows::on_deleted(state, &old);
@@ -119,7 +118,7 @@ fn put(
     let created_by = created_by.clone();
     if action != "unchanged" {
         note_probe(new, probes);
-        let old = state.resources.put(Resource {
+        let old = state.put_resource(Resource {
             generation,
             created_at_us,
             created_by,
@@ -129,9 +128,7 @@ fn put(
         });
         if let Some(old) = &old {
             note_probe(old, probes);
-            state.index.remove_resource(old);
         }
-        state.index.add_resource(new);
         windows::on_put(state, old.as_ref(), new);
         deleted_receivers::on_put(state, new);
         record(

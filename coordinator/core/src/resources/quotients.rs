@@ -72,9 +72,7 @@ fn replace(state: &mut State, key: &ResourceKey, old: &Kind, new: &RatioIndicato
     if corrected == *stored {
         return false;
     }
-    state.index.remove_resource(stored);
-    state.index.add_resource(&corrected);
-    state.resources.put(corrected);
+    state.put_resource(corrected);
     let message = "now counts its raw quotient as events, and reads its past again".to_owned();
     events::record(state, "resource", namespace, &format!("{kind}/{name}"), message);
     true

@@ -113,7 +113,7 @@ fn note_event(state: &mut State, window: &MaintenanceWindowRecord, message: Stri
 /// notifications, the holds in its namespace are marked to be checked again.
 fn take_effect(state: &mut State, namespace: &str, specs: &[&MaintenanceSpec]) {
     if specs.iter().any(|spec| spec.suppress_notifications) {
-        state.current.recheck_holds(&[namespace]);
+        state.current.recheck_namespace(namespace);
     }
     let pauses = |probe: &&Resource| {
         specs.iter().any(|s| s.pause_probing && selects_any_of(state, s, probe))
@@ -195,8 +195,7 @@ fn forget(state: &mut State, window: &MaintenanceWindowRecord) {
     if is_recurring(spec) || !of_maintenance(state, namespace, name).is_empty() {
         return;
     }
-    if let Some(old) = state.resources.remove(&path_key([KIND, namespace, name])) {
-        state.index.remove_resource(&old);
+    if state.remove_resource(&path_key([KIND, namespace, name])).is_some() {
         state.meta_mut().resource_revision += 1;
         note_event(state, window, "is removed, a week after its end".to_owned());
     }

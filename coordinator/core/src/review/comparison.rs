@@ -168,8 +168,7 @@ impl Comparison {
             self.before.maintenances.insert(resource.key(), resource.clone());
         }
         if is_shared(kind) {
-            self.before.state.index.add_resource(resource);
-            self.before.state.resources.put(resource.clone());
+            self.before.state.put_resource(resource.clone());
         }
     }
 
@@ -213,8 +212,7 @@ impl Comparison {
                 self.after.maintenances.extend(new.iter().map(|new| (new.key(), new.clone())));
                 continue;
             }
-            let old = state.resources.remove(at);
-            old.iter().for_each(|old| state.index.remove_resource(old));
+            let old = state.remove_resource(at);
             for version in old.iter().chain(new) {
                 objective_sync::note_probe_of(version, &mut self.probes);
             }
@@ -234,8 +232,7 @@ impl Comparison {
                     self.after.failing.remove(&receiver);
                 }
             }
-            state.index.add_resource(new);
-            state.resources.put(new.clone());
+            state.put_resource(new.clone());
         }
         objective_sync::sync(&mut state, &changed, &mut self.probes);
         self.after.state = state;

@@ -3,7 +3,8 @@
 //!
 //! An indexed record is changed only by the function that also updates the index:
 //! [`crate::checks::assign::update`], [`crate::State::put_prober`],
-//! [`crate::state::requests::remember`], [`crate::slo::ledger::update`], [`crate::resources`],
+//! [`crate::state::requests::remember`], [`crate::slo::ledger::update`],
+//! [`crate::State::put_resource`], [`crate::alerting::alerts`],
 //! [`crate::state::audit`], [`crate::alerting::probe_alerts`], [`crate::fleet::closing`],
 //! [`crate::gameday`], [`crate::resources::windows`].
 
@@ -12,7 +13,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
+use super::episode_index::EpisodeIndex;
 use super::grant_index::GrantIndex;
+use super::label_index::LabelIndex;
+use super::route_index::RouteIndex;
 use super::shares::Shares;
 use super::sizes::Sizes;
 use super::window_index::WindowIndex;
@@ -59,6 +63,14 @@ pub(crate) struct Index {
     pub(crate) windows: WindowIndex,
     /// The grants, and the checks that lack one.
     pub(crate) grants: GrantIndex,
+    pub(crate) episodes: EpisodeIndex,
+    pub(crate) routes: RouteIndex,
+    /// The probes and SLOs as they are written.
+    pub(crate) labels: LabelIndex,
+    /// The same for resolved objectives.
+    pub(crate) objective_labels: LabelIndex,
+    /// The namespace and the name of each probe that others list in `dependsOn`, with how often.
+    pub(crate) dependencies: BTreeMap<(String, String), usize>,
 }
 
 impl Index {
@@ -118,10 +130,18 @@ impl Index {
             events,
             game_days_until_us,
             windows,
+            episodes,
+            routes,
+            labels,
+            objective_labels,
+            dependencies,
         } = self;
         (turns, requests, judge, slos_of_probe)
             == (&other.turns, &other.requests, &other.evaluations_due, &other.slos_of_probe)
             && *events == other.events
+            && (episodes, routes, dependencies)
+                == (&other.episodes, &other.routes, &other.dependencies)
+            && (labels, objective_labels) == (&other.labels, &other.objective_labels)
             && *objectives_of_probe == other.objectives_of_probe
             && (check_alerts_due, sizes, audit, game_days_until_us, windows)
                 == (
@@ -185,22 +205,39 @@ impl Index {
     pub(crate) fn add_resource(&mut self, resource: &Resource) {
         self.sizes.add(resource);
         add_name(&mut self.slos_of_probe, resource);
+        self.routes.add(resource);
+        self.labels.add(resource);
+        for (namespace, name) in dependencies_of(resource) {
+            *self.dependencies.entry((namespace.to_owned(), name.to_owned())).or_default() += 1;
+        }
     }
 
     /// Removes a resource.
     pub(crate) fn remove_resource(&mut self, resource: &Resource) {
         self.sizes.remove(resource);
         remove_name(&mut self.slos_of_probe, resource);
+        self.routes.remove(resource);
+        self.labels.remove(resource);
+        for (namespace, name) in dependencies_of(resource) {
+            let probe = (namespace.to_owned(), name.to_owned());
+            if let Some(count) = self.dependencies.remove(&probe).filter(|count| *count > 1) {
+                self.dependencies.insert(probe, count - 1);
+            }
+        }
     }
 
     /// Adds a resolved objective.
     pub(crate) fn add_objective(&mut self, objective: &ObjectiveRecord) {
-        objective.slo.iter().for_each(|slo| add_name(&mut self.objectives_of_probe, slo));
+        let Some(slo) = &objective.slo else { return };
+        add_name(&mut self.objectives_of_probe, slo);
+        self.objective_labels.add(slo);
     }
 
     /// Removes a resolved objective.
     pub(crate) fn remove_objective(&mut self, objective: &ObjectiveRecord) {
-        objective.slo.iter().for_each(|slo| remove_name(&mut self.objectives_of_probe, slo));
+        let Some(slo) = &objective.slo else { return };
+        remove_name(&mut self.objectives_of_probe, slo);
+        self.objective_labels.remove(slo);
     }
 
     /// Indexes the stored result of a client request by its time, so that the oldest results can be
@@ -208,6 +245,15 @@ impl Index {
     pub(crate) fn add_request(&mut self, request: &RequestRecord) {
         self.requests.insert((request.at_us, request.key()));
     }
+}
+
+/// The namespace and the name of each probe that a resource lists in `dependsOn`.
+pub(crate) fn dependencies_of(resource: &Resource) -> impl Iterator<Item = (&str, &str)> {
+    let names = match &resource.spec {
+        Some(Spec::Probe(spec)) => spec.depends_on.as_slice(),
+        _ => &[],
+    };
+    names.iter().map(|name| name.split_once('/').unwrap_or((&resource.namespace, name)))
 }
 
 type NamesByProbe = BTreeMap<(String, String), BTreeSet<String>>;

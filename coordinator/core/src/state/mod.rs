@@ -1,9 +1,11 @@
 //! The replicated state, which is the same on every coordinator at the same index of the log.
 
 pub mod audit;
+pub(crate) mod current;
 pub(crate) mod desired_changes;
 pub(crate) mod desired_log;
 pub(crate) mod durations;
+pub(crate) mod episode_index;
 pub mod events;
 pub(crate) mod facts;
 mod grant_index;
@@ -12,10 +14,12 @@ pub(crate) mod guarded;
 pub(crate) mod hosts;
 pub(crate) mod index;
 pub mod invited;
+pub(crate) mod label_index;
 pub(crate) mod log_gap;
 pub(crate) mod presence;
 pub mod requests;
 pub(crate) mod resource_change;
+pub(crate) mod route_index;
 pub(crate) mod rules;
 pub(crate) mod shares;
 pub(crate) mod sizes;
@@ -23,13 +27,12 @@ pub(crate) mod slos;
 pub(crate) mod slots;
 mod window_index;
 
-use std::collections::BTreeSet;
-
 pub(crate) use probity_proto::alert_source;
 use probity_proto::calendar_time::CalendarTime;
 use probity_proto::v1::*;
 
 use crate::table::{Change, Key, Record, Table, number_key, pair_key, path_key};
+pub(crate) use current::CurrentCommand;
 use facts::Fact;
 use guarded::Guarded;
 pub(crate) use rules::Rule;
@@ -53,59 +56,6 @@ pub enum LoadError {
     },
 }
 
-/// Working data that the early steps of a command pass to its later steps. Each command starts
-/// with empty data. The data is never stored.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct CurrentCommand {
-    /// The number of checks for which `rebalance::place_or_defer` has chosen probers during this
-    /// command. The count enforces a limit on this work per command.
-    pub(crate) placed_now: usize,
-    /// Whether this command should rebalance the next batch of checks. Rebalancing moves checks
-    /// between probers, for example after new probers have joined (`rebalance.rs`).
-    pub(crate) pass_goes_on: bool,
-    /// The names of the checks that got a changed vote during this command.
-    pub(crate) turned: BTreeSet<String>,
-    /// The checks in which a zone has begun or ceased to fail during this command.
-    pub(crate) zones_turned: BTreeSet<String>,
-    /// The checks whose need for extra runs may have changed.
-    pub(crate) replanned: BTreeSet<String>,
-    /// The rows of the outbox that need a new key, because their recurrence has lasted.
-    pub(crate) recurred_rows: Vec<Key>,
-    /// The checks whose runs have shown that they may need other probers.
-    pub(crate) misplaced: BTreeSet<String>,
-    /// The checks and the times of the streaks of bad runs that ended during this command.
-    pub(crate) ended_failures: Vec<(String, std::ops::Range<i64>)>,
-    /// Whether old episodes may have to make room for new ones.
-    pub(crate) is_trim_due: bool,
-    /// Whether this command has opened an episode without the fact that its alert fired.
-    pub(crate) has_quiet_episodes: bool,
-    /// The ids of the episodes that this command has opened, resolved, acknowledged or evaluated.
-    pub(crate) episodes: BTreeSet<String>,
-    /// The keys of the outages that got results during this command.
-    pub(crate) outages: BTreeSet<Key>,
-    /// The events that this command has caused, such as a fired alert. A later step passes them to
-    /// the game days in progress.
-    pub(crate) facts: Vec<Fact>,
-    /// Prefixes of episode ids. For example, `shop/` selects all episodes in the namespace `shop`,
-    /// and `shop/checkout/` selects those of the SLO `checkout`.
-    ///
-    /// This command may have started or ended a hold on the selected episodes. So a later step
-    /// decides again whether to delay their notifications.
-    pub(crate) held_alerts: BTreeSet<String>,
-    /// The namespaces in which an alert or a notification has changed. A later step examines the
-    /// groups, reminders and escalations of their routes.
-    pub(crate) routed: BTreeSet<String>,
-}
-
-impl CurrentCommand {
-    /// Asks a later step of the command to decide again whether some firing alerts are on hold.
-    /// Pass `[namespace]` to select all alerts in a namespace. Pass `[namespace, source]` to select
-    /// the alerts of one source, such as an SLO.
-    pub(crate) fn recheck_holds(&mut self, alerts: &[&str]) {
-        self.held_alerts.insert(probity_proto::key::prefix(alerts));
-    }
-}
-
 /// The type of a table, or the table itself for saving and loading.
 macro_rules! table {
     (type $record:ident) => { Table<$record> };
@@ -117,7 +67,8 @@ macro_rules! table {
 macro_rules! state {
     ($(
         $(#[$doc:meta])*
-        $field:ident : $record:ident $(($guard:ident))? = $number:literal, key $key:expr;
+        $field:ident : $record:ident $(($guard:ident))? = $number:literal, key $key:expr
+            $(, journal $journal:literal)?;
     )*) => {
         /// Everything the cluster knows. Changed only by [`crate::apply`].
         #[derive(Debug, Clone, Default)]
@@ -146,6 +97,7 @@ macro_rules! state {
 
         $(impl Record for $record {
             const TABLE: u32 = $number;
+            $(const JOURNAL_MAX: usize = $journal;)?
             fn key(&self) -> Key {
                 let key: fn(&$record) -> Key = $key;
                 key(self)
@@ -260,7 +212,7 @@ state! {
     /// Firings of alerts. Only the newest are kept, and only `alerting/alerts/` changes them.
     episodes: EpisodeRecord (guarded) = 10, key |r| Key::from(&r.id);
     /// The notifications that receivers should get. Each episode has one record per receiver.
-    outbox: OutboxRecord = 11, key |r| pair_key(&r.episode, &r.receiver);
+    outbox: OutboxRecord = 11, key |r| pair_key(&r.episode, &r.receiver), journal 16_384;
     /// Runs of scenarios. Only the newest are kept.
     game_days: GameDayRecord = 12,
         key |r| r.plan.as_ref().map(|p| path_key([&p.namespace, &p.name])).unwrap_or_default();
@@ -421,6 +373,20 @@ impl State {
         self.probers.put(prober);
     }
 
+    /// Stores a resource and updates the indexes. Returns the resource that it replaces.
+    pub fn put_resource(&mut self, resource: Resource) -> Option<Resource> {
+        if let Some(old) = self.resources.get(&resource.key()) {
+            self.index.remove_resource(old);
+        }
+        self.index.add_resource(&resource);
+        self.resources.put(resource)
+    }
+
+    /// Removes a resource, also from the indexes.
+    pub fn remove_resource(&mut self, key: &str) -> Option<Resource> {
+        self.resources.remove(key).inspect(|old| self.index.remove_resource(old))
+    }
+
     /// Remembers a fact, so that game days can read it after the current command has been applied.
     pub(crate) fn record_fact(&mut self, fact: Fact) {
         self.current.facts.push(fact);
@@ -443,6 +409,9 @@ impl State {
             }
             Resource::TABLE => {
                 self.resources.get(key).into_iter().for_each(|r| self.index.add_resource(r))
+            }
+            EpisodeRecord::TABLE => {
+                self.episodes.get(key).into_iter().for_each(|e| self.index.episodes.add(e))
             }
             ObjectiveRecord::TABLE => {
                 self.objectives.get(key).into_iter().for_each(|o| self.index.add_objective(o))

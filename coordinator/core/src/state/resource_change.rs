@@ -5,12 +5,15 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::Bound;
+use std::sync::OnceLock;
 
 use probity_proto::ResourceKind;
 use probity_proto::key;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
+use super::label_index::LabelIndex;
+use super::route_index::RouteIndex;
 use super::{State, resource_key};
 use crate::table::Key;
 
@@ -40,6 +43,8 @@ pub struct Change<'a> {
     /// The index in `puts` of each key.
     pub(crate) put_at: BTreeMap<Key, usize>,
     pub(crate) deleted: BTreeMap<Key, usize>,
+    /// Made when it is first needed, which only a review does.
+    indexes: OnceLock<(RouteIndex, LabelIndex)>,
 }
 
 impl<'a> Change<'a> {
@@ -49,9 +54,20 @@ impl<'a> Change<'a> {
         let puts = puts.into();
         let mut put_at = BTreeMap::new();
         put_at.extend(puts.iter().enumerate().map(|(i, r)| (key_of(r), i)));
-        let mut change = Change { puts, deletes: Vec::new(), put_at, deleted: BTreeMap::new() };
+        let mut change = Change { puts, put_at, ..Change::default() };
         deletes.into_iter().for_each(|key| change.delete(key));
         change
+    }
+
+    fn indexes(&self) -> &(RouteIndex, LabelIndex) {
+        self.indexes.get_or_init(|| {
+            let (mut routes, mut labels) = (RouteIndex::default(), LabelIndex::default());
+            for resource in self.put_at.values().filter_map(|i| self.puts.get(*i)) {
+                routes.add(resource);
+                labels.add(resource);
+            }
+            (routes, labels)
+        })
     }
 
     /// Adds a deletion.
@@ -140,6 +156,46 @@ impl<'a> After<'a> {
             None if self.change.deleted.contains_key(&key) => None,
             None => self.state.resources.get(&key),
         }
+    }
+
+    /// The routes whose names `search` finds in an index.
+    pub(crate) fn routes<I: IntoIterator<Item = &'a String>>(
+        &self,
+        namespace: &str,
+        search: impl Fn(&'a RouteIndex) -> I,
+    ) -> impl Iterator<Item = &'a Resource> {
+        let (put, stored) = (search(&self.change.indexes().0), search(&self.state.index.routes));
+        self.named(ResourceKind::Route, namespace, put, stored)
+    }
+
+    /// The probes or SLOs that give their alerts this label.
+    pub(crate) fn with_label(
+        &self,
+        kind: ResourceKind,
+        namespace: &str,
+        label: (&str, &str),
+    ) -> impl Iterator<Item = &'a Resource> {
+        let indexes = [&self.change.indexes().1, &self.state.index.labels];
+        let [put, stored] = indexes.map(|index| index.names(kind.name(), namespace, label));
+        self.named(kind, namespace, put, stored)
+    }
+
+    /// The resources of the change with the names `put`, and the `stored` ones that it leaves.
+    fn named<N: AsRef<str>>(
+        &self,
+        kind: ResourceKind,
+        namespace: &str,
+        put: impl IntoIterator<Item = N>,
+        stored: impl IntoIterator<Item = N>,
+    ) -> impl Iterator<Item = &'a Resource> {
+        let After { state, change } = *self;
+        let new = move |name: N| change.put(kind.name(), namespace, name.as_ref());
+        let staying = move |name: N| {
+            let key = resource_key(kind.name(), namespace, name.as_ref());
+            let stays = !change.put_at.contains_key(&key) && !change.deleted.contains_key(&key);
+            if stays { state.resources.get(&key) } else { None }
+        };
+        put.into_iter().filter_map(new).chain(stored.into_iter().filter_map(staying))
     }
 
     /// Finds the resources of one namespace by their kind and name.

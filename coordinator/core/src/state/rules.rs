@@ -106,4 +106,9 @@ rules! {
     RecheckedLabels = 8;
     /// A drill can show a DNS probe other answers if the probe demands only their type.
     DrillsOfRecordType = 8;
+    /// A command routes only the alerts that it has changed, and a storm is planned in rounds.
+    /// Until then, each change and each delivery examines its whole namespace.
+    OnlyWhatChanged = 8;
+    /// A webhook gets an alert that has ended while it waited in the queue, before its resolve.
+    QueuedAlertsArrive = 8;
 }

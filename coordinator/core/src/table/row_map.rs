@@ -67,6 +67,11 @@ impl<V> RowMap<V> {
         self.order.len()
     }
 
+    /// All ids that were ever given, including those that are unused now.
+    pub(super) fn ids(&self) -> impl Iterator<Item = RowId> + use<V> {
+        (0..(self.len() + self.free.len()) as u32).map(RowId)
+    }
+
     /// The id of a key.
     pub(super) fn find(&self, key: &str) -> Option<RowId> {
         self.find_by_hint(key).or_else(|| self.order.get(key).copied())

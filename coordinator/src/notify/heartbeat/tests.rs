@@ -31,8 +31,8 @@ fn state(receivers: &[(&str, &str)], rows: &[(&str, &str, u32)]) -> State {
         let webhook = WebhookReceiver { url, url_secret_ref, ..WebhookReceiver::default() };
         let receiver = Some(Receiver::Webhook(webhook));
         let receiver = ReceiverSpec { receiver, ..Default::default() };
-        state.resources.put(resource("Receiver", Spec::Receiver(receiver)));
-        state.resources.put(resource("Route", Spec::Route(route)));
+        state.put_resource(resource("Receiver", Spec::Receiver(receiver)));
+        state.put_resource(resource("Route", Spec::Route(route)));
     }
     for (n, (namespace, receiver, attempts)) in rows.iter().enumerate() {
         let (namespace, receiver) = ((*namespace).to_owned(), (*receiver).to_owned());
@@ -195,7 +195,7 @@ fn cluster_switch_is_silent_if_no_receiver_can_be_notified() {
 #[test]
 fn cluster_switch_stops_with_the_last_route() {
     let mut state = state(&[("shop", "pager"), ("search", "chat")], &[]);
-    state.resources.put(Resource {
+    state.put_resource(Resource {
         kind: "SLO".to_owned(),
         namespace: "shop".to_owned(),
         name: "web".to_owned(),
@@ -206,10 +206,10 @@ fn cluster_switch_stops_with_the_last_route() {
         covered_receivers(state, &switch("", ""), &UrgentReceivers::of(state), 0).is_ok()
     };
 
-    state.resources.remove(&resource_key("Route", "shop", "pager"));
+    state.remove_resource(&resource_key("Route", "shop", "pager"));
     assert!(covered(&state), "another namespace can be notified");
 
-    state.resources.remove(&resource_key("Route", "search", "chat"));
+    state.remove_resource(&resource_key("Route", "search", "chat"));
     assert!(!covered(&state));
 }
 
@@ -217,10 +217,10 @@ fn cluster_switch_stops_with_the_last_route() {
 fn namespace_without_a_route_stops_its_switch_unless_it_is_only_scraped() {
     let mut state = state(&[("shop", "pager")], &[]);
     let calls = |state: &State| checked(state, &switch("shop", "")).is_ok();
-    state.resources.remove(&resource_key("Route", "shop", "pager"));
+    state.remove_resource(&resource_key("Route", "shop", "pager"));
     assert!(calls(&state), "it has no alert rules");
 
-    state.resources.put(Resource {
+    state.put_resource(Resource {
         kind: "SLO".to_owned(),
         namespace: "shop".to_owned(),
         name: "web".to_owned(),
@@ -229,7 +229,7 @@ fn namespace_without_a_route_stops_its_switch_unless_it_is_only_scraped() {
     });
     assert!(!calls(&state), "its receiver gets nothing");
 
-    state.resources.remove(&resource_key("Receiver", "shop", "pager"));
+    state.remove_resource(&resource_key("Receiver", "shop", "pager"));
     assert!(calls(&state), "Prometheus may scrape its alerts");
 
     for resolved in [false, true] {

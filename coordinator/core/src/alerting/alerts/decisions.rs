@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 use probity_proto::v1::*;
 
 use super::labels;
-use super::permit::episodes_mut;
-use crate::state::State;
+use super::permit::{self, episodes_mut};
+use crate::state::{Rule, State};
 
 /// An alert follows the reminders and the escalation of at most this many routes.
 const ROUTES_MAX: usize = 100;
@@ -64,12 +64,19 @@ pub(crate) fn mark_renewed(state: &mut State, id: &str, onset_us: i64) {
 
 /// The episode joins an incident, or moves to another.
 pub(crate) fn place_in_incident(state: &mut State, id: &str, place: Place) {
-    let Some(episode) = episodes_mut(state).get_mut(id) else { return };
-    match episode.continued_in {
-        0 => episode.incident = place.incident,
-        _ => episode.continued_in = place.incident,
+    permit::reindex(state, id, |episode| {
+        match episode.continued_in {
+            0 => episode.incident = place.incident,
+            _ => episode.continued_in = place.incident,
+        }
+        episode.is_consequence = place.is_consequence;
+    });
+    // A silence can name an incident.
+    if state.follows(Rule::OnlyWhatChanged)
+        && let Some(episode) = state.episodes.get(id)
+    {
+        state.current.recheck_source(&episode.namespace, &episode.slo);
     }
-    episode.is_consequence = place.is_consequence;
 }
 
 /// An acknowledgement covers the episode. `None` withdraws it.

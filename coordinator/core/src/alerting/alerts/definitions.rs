@@ -15,7 +15,9 @@ use super::failure::HasFailure;
 use super::labels::{self, Labels};
 use crate::alerting::{AlertSource, HasSource};
 use crate::slo::{self, policy};
+use crate::state::episode_index::Naming;
 use crate::state::resource_change::After;
+use crate::state::route_index::Trait;
 use crate::state::{State, resource_key, slos};
 
 /// The alert rules of a check's probe.
@@ -68,13 +70,9 @@ pub(crate) fn labels_by_target(after: &After<'_>, resource: &Resource) -> Vec<(S
     const COMBINATIONS_MAX: usize = 1_000;
     let rules = labels_of_rules(after, resource);
     let Some(Spec::Probe(spec)) = &resource.spec else { return rules };
-    let routes = key::prefix(&[ResourceKind::Route.name(), &resource.namespace]);
-    let names_target = |one: &Resource| match &one.spec {
-        Some(Spec::Route(route)) => route.r#match.contains_key("target"),
-        _ => false,
-    };
+    let namespace = &resource.namespace;
     let is_routed_by_key = spec.targets.iter().any(|target| !target.key.is_empty())
-        && after.with_prefix(&routes).any(names_target);
+        && after.routes(namespace, |index| index.with(namespace, Trait::Target)).next().is_some();
     let is_fixed = |value: &String| lower::only_target_label(value).is_none();
     if !is_routed_by_key && resource.labels.values().all(is_fixed) {
         return rules;
@@ -107,10 +105,10 @@ pub(crate) fn probe_labels(
     let alert_name = match condition {
         Condition::DownForUs(_) => labels::PROBE_DOWN,
         Condition::CertificateExpiresWithinUs(_) | Condition::OverdueRenewal(_) => {
-            "ProbityCertificateExpires"
+            labels::CERTIFICATE
         }
         Condition::SlowerThan(_) => labels::PROBE_SLOW,
-        Condition::WarningForUs(_) => "ProbityProbeWarning",
+        Condition::WarningForUs(_) => labels::WARNING,
     };
     let mut labels = vec![("alertname", alert_name), ("probe", probe), ("rule", rule)];
     // A probe with one unnamed target has no label for it.
@@ -160,6 +158,19 @@ pub fn probe_of<'a>(state: &'a State, episode: &'a EpisodeRecord) -> Option<&'a 
         | AlertSource::Scenario(_)
         | AlertSource::Targets(_) => None,
     }
+}
+
+/// The episodes for which [`probe_of`] returns this probe. Some can come twice.
+pub(crate) fn episodes_of_probe<'a>(
+    state: &'a State,
+    namespace: &'a str,
+    probe: &'a str,
+) -> impl Iterator<Item = &'a EpisodeRecord> {
+    let ids = state.index.episodes.naming(Naming::Probe, namespace, probe);
+    let of_slos = slo::of_probe(state, namespace, probe)
+        .flat_map(move |(slo, _)| state.episodes.prefix(&key::prefix(&[namespace, &slo.name])));
+    let all = ids.filter_map(move |id| state.episodes.get(id)).chain(of_slos);
+    all.filter(move |episode| probe_of(state, episode) == Some(probe))
 }
 
 /// The shortest `downFor` of a check.

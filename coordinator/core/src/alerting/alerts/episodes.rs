@@ -9,7 +9,7 @@ use probity_proto::severity;
 use probity_proto::v1::alert_evidence::Problem;
 use probity_proto::v1::*;
 
-use super::permit::episodes_mut;
+use super::permit::{self, episodes_mut};
 use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::alerts::{labels, timeline};
 use crate::alerting::{AlertSource, HasSource};
@@ -73,9 +73,9 @@ pub(crate) fn open(
         timeline: vec![timeline::event(now, EpisodeEventKind::Fired)],
         ..EpisodeRecord::default()
     };
-    episodes_mut(state).put(episode.clone());
+    permit::insert(state, episode.clone());
     state.current.episodes.insert(id.clone());
-    state.current.recheck_holds(&[&episode.namespace, &episode.slo]);
+    state.current.recheck_source(&episode.namespace, &episode.slo);
     let (namespace, source) = (alert.namespace.clone(), alert.source());
     let alert = source.alert_name(&alert.rule);
     state.record_fact(Fact::AlertFired { namespace, alert });
@@ -111,7 +111,7 @@ pub(crate) fn record_ended_ticket(
         source: Some(AlertSource::Fleet.record()),
         ..EpisodeRecord::default()
     };
-    episodes_mut(state).put(episode.clone());
+    permit::insert(state, episode.clone());
     episode
 }
 
@@ -155,7 +155,7 @@ pub(crate) fn fire_again(state: &mut State, id: &str) {
     episode.cooling_since_us = 0;
     let (namespace, source) = (episode.namespace.clone(), episode.slo.clone());
     let alert = episode.source().alert_name(&episode.rule);
-    state.current.recheck_holds(&[&namespace, &source]);
+    state.current.recheck_source(&namespace, &source);
     state.record_fact(Fact::AlertFired { namespace, alert });
     timeline::note(state, id, timeline::event(state.now(), EpisodeEventKind::FiredAgain));
 }
@@ -171,7 +171,7 @@ pub(crate) fn resolve(state: &mut State, id: &str) {
     let (namespace, source) = (episode.namespace.clone(), episode.slo.clone());
     timeline::note(state, id, timeline::event(now, EpisodeEventKind::Resolved));
     state.current.episodes.insert(id.to_owned());
-    state.current.recheck_holds(&[&namespace, &source]);
+    state.current.recheck_source(&namespace, &source);
 }
 
 /// Ends an episode whose problem may go on, and records why.

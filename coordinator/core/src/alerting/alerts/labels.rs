@@ -17,6 +17,8 @@ pub(crate) type Labels = BTreeMap<String, String>;
 pub(crate) const PROBE_DOWN: &str = "ProbityProbeDown";
 /// The `alertname` of a target that is slow.
 pub(crate) const PROBE_SLOW: &str = "ProbityProbeSlow";
+pub(crate) const CERTIFICATE: &str = "ProbityCertificateExpires";
+pub(crate) const WARNING: &str = "ProbityProbeWarning";
 /// The `alertname` of an error budget that is spent too fast.
 pub(crate) const BUDGET_BURN: &str = "ProbityErrorBudgetBurn";
 

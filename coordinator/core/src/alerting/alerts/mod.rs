@@ -16,6 +16,7 @@ pub(crate) mod observations;
 mod permit;
 pub(crate) mod regional;
 pub(super) mod retention;
+pub(crate) mod scope;
 pub(crate) mod timeline;
 
 pub(crate) use episodes::{add_labels, record_ended_ticket};

@@ -8,11 +8,12 @@ use probity_proto::v1::alert_evidence::Problem;
 use probity_proto::v1::*;
 
 use super::episodes::Found;
-use super::permit::episodes_mut;
+use super::permit::{self, episodes_mut};
 use crate::alerting::HasSource;
 use crate::checks::assign::SlotSpan;
 use crate::slo::bad_runs;
 use crate::state::State;
+use crate::state::episode_index::EpisodeIndex;
 
 /// An alert names this many of its blind checks, or of its lost or unrouted pages.
 pub(crate) const EXAMPLES_MAX: usize = 3;
@@ -52,10 +53,11 @@ pub(crate) fn add_late_runs(state: &mut State, id: &str, late: BadRuns) {
 
 /// Stores all that is known of a failure that was over when it was reported.
 pub(crate) fn describe_late_outage(state: &mut State, id: &str, found: Found) {
-    let Some(episode) = episodes_mut(state).get_mut(id) else { return };
-    episode.reported_late = true;
-    episode.outage = found.outage;
-    episode.evidence = Some(found.evidence);
+    permit::reindex(state, id, |episode| {
+        episode.reported_late = true;
+        episode.outage = found.outage;
+        episode.evidence = Some(found.evidence);
+    });
 }
 
 /// Keeps the second looks at `target`, if the evidence is about that target.
@@ -103,6 +105,8 @@ pub(crate) fn add_lost_page(state: &mut State, id: &str, page: &str) {
 /// Gives each episode today's form. `convert` must not change what the episode says.
 pub(crate) fn migrate_all(state: &mut State, convert: impl Fn(&mut EpisodeRecord)) {
     episodes_mut(state).rewrite(convert);
+    state.index.episodes = EpisodeIndex::default();
+    state.episodes.iter().for_each(|episode| state.index.episodes.add(episode));
 }
 
 /// Gives an episode of 0.1.0 its typed form. `timeline` is for one that has only texts.

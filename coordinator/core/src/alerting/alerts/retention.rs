@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use probity_proto::v1::EpisodeRecord;
 
 use super::failure::HasFailure;
-use super::permit::episodes_mut;
+use super::permit;
 use crate::state::{State, shares};
 use crate::table::{Record, pair_prefix};
 
@@ -52,7 +52,7 @@ pub(crate) fn trim(state: &mut State, spared: &BTreeSet<String>) {
         for key in state.outbox.prefix(&pair_prefix(&id)).map(Record::key).collect::<Vec<_>>() {
             state.outbox.remove(&key);
         }
-        episodes_mut(state).remove(&id);
+        permit::remove(state, &id);
     }
 }
 

@@ -2,7 +2,7 @@
 //! namespace has at most one, which goes to all its routed receivers. The ticket ends when no such
 //! alert is left.
 //!
-//! Only a command that has routed the alerts of a namespace again examines them here. The two
+//! Only a command that has planned the pages of a namespace examines its alerts here. The two
 //! minutes end by the timer of the routes, so the ticket needs no state of its own.
 
 use std::collections::BTreeSet;
@@ -49,9 +49,7 @@ fn update_namespace(state: &mut State, namespace: &str) -> bool {
     }
     let due_us = since_us.saturating_add(ROUTE_WITHIN_US);
     if due_us > state.now() {
-        if pages::next_deadline(state).is_none_or(|at_us| due_us < at_us) {
-            state.meta_mut().routes_due_at_us = due_us;
-        }
+        pages::plan_at(state, due_us);
         return false;
     }
     let episodes = unrouted.iter().take(EXAMPLES_MAX).map(|episode| episode.id.clone()).collect();
@@ -80,6 +78,5 @@ fn should_page(episode: &EpisodeRecord) -> bool {
 /// A route that is outside its hours, or that only escalates, matches without a notification.
 fn is_routed(state: &State, episode: &EpisodeRecord) -> bool {
     state.outbox.prefix(&pair_prefix(&episode.id)).next().is_some()
-        || routes::of_namespace(state, &episode.namespace)
-            .any(|(resource, route)| routes::applies(episode, &resource.name, route))
+        || !routes::of_episode(state, episode).is_empty()
 }

@@ -8,6 +8,7 @@ use probity_proto::v1::{MaintenanceSpec, MaintenanceWindowRecord, Resource};
 
 use crate::notes::Note;
 use crate::state::State;
+pub(crate) use crate::state::index::dependencies_of as listed;
 use crate::state::resource_change::{After, Change};
 use crate::{maintenance, slo};
 
@@ -17,15 +18,6 @@ const REACHED_MAX: usize = 200;
 
 /// The namespace and the name of a probe.
 type Probe<'a> = (&'a str, &'a str);
-
-/// The probes that a resource lists in `dependsOn`.
-pub(crate) fn listed(resource: &Resource) -> impl Iterator<Item = Probe<'_>> {
-    let names = match &resource.spec {
-        Some(Spec::Probe(spec)) => spec.depends_on.as_slice(),
-        _ => &[],
-    };
-    names.iter().map(|name| name.split_once('/').unwrap_or((&resource.namespace, name)))
-}
 
 fn stored<'a>(state: &'a State, (namespace, name): Probe<'_>) -> Option<&'a Resource> {
     state.resources.get(&crate::resource_key(ResourceKind::Probe.name(), namespace, name))

@@ -77,7 +77,7 @@ fn follow_burn(state: &mut State, id: &str) {
     if episode.is_echo && episode.is_ongoing() {
         if !is_echo(state, &episode) {
             decisions::end_echo(state, id);
-            state.current.recheck_holds(&[&episode.namespace]);
+            state.current.recheck_source(&episode.namespace, &episode.slo);
         }
         return;
     }

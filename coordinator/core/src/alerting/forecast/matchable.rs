@@ -19,6 +19,9 @@ use crate::{checks, slo};
 const OF_PROBE_ALERTS: [&str; 7] =
     [regional::LABEL, "alertname", "namespace", "probe", "rule", "severity", "target"];
 
+/// Before a search through the namespace, this many resources with each label are tried.
+const TRIED_MAX: usize = 8;
+
 /// Labels that no alert of a namespace can have together.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Unmatched {
@@ -77,9 +80,21 @@ fn can_match(after: &After<'_>, namespace: &str, wanted: &Labels) -> bool {
         }
         rules.any(|(_, labels)| labels::has_all(&labels, &wanted))
     };
+    // Most routes have an alert, which one of their labels finds without that search.
+    let with = |kind, label: (&str, &str)| {
+        Vec::from_iter(after.with_label(kind, namespace, label).take(TRIED_MAX)).into_iter()
+    };
+    let is_found = |(name, value): (&String, &String)| {
+        with(ResourceKind::Slo, (name, value)).any(of_slo)
+            || with(ResourceKind::Probe, (name, value)).any(|probe| {
+                of_probe(after, probe, wanted)
+                    || with(ResourceKind::Slo, ("probe", &probe.name)).any(of_slo)
+            })
+    };
     // A firing alert keeps the labels that its probe had when it fired.
     let mut episodes = after.state.episodes.prefix(&key::prefix(&[namespace]));
     catalog::can_have(namespace, wanted)
+        || wanted.iter().any(is_found)
         || candidates(ResourceKind::Probe, "probe").any(|probe| of_probe(after, probe, wanted))
         || candidates(ResourceKind::Slo, "slo").any(of_slo)
         || candidates(ResourceKind::Scenario, "scenario")

@@ -465,12 +465,8 @@ pub fn silent_prober_alerts(state: &State, answers: &Answers) -> Option<String> 
 pub fn unused_receiver(state: &State, change: &Change<'_>, resource: &Resource) -> Option<String> {
     let (name, namespace) = (&resource.name, &resource.namespace);
     let after = After { state, change };
-    let mut routes = after.with_prefix(&key::prefix(&[ResourceKind::Route.name(), namespace]));
-    let names_it = |r: &Resource| match &r.spec {
-        Some(Spec::Route(route)) => routes::receivers(route).any(|named| named == name),
-        _ => false,
-    };
-    (resource.kind == ResourceKind::Receiver && !routes.any(names_it)).then(|| {
+    let mut routes = after.routes(namespace, |index| index.naming(namespace, name));
+    (resource.kind == ResourceKind::Receiver && routes.next().is_none()).then(|| {
         format!(
             "receiver {name} gets no alerts: no Route in namespace {namespace} names it; apply a \
              Route with `receivers: [{name}]`"

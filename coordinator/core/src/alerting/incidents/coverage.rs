@@ -13,7 +13,7 @@ use crate::alerting::alerts::decisions;
 use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::outages::subjects;
 use crate::state::State;
-use crate::table::Record;
+use crate::table::{Key, Record};
 
 /// Whether `other` says nothing worse than `own` about an outage of both.
 pub(crate) fn stands_for(state: &State, own: &EpisodeRecord, other: &EpisodeRecord) -> bool {
@@ -53,9 +53,9 @@ pub(crate) fn with_covered<'a>(
 }
 
 /// Copies acknowledgements to those of the `new` episodes that they cover.
-pub(super) fn pass_on(state: &mut State, new: &BTreeSet<u64>) {
+pub(super) fn pass_on(state: &mut State, new: &[Key]) {
     let mut covered = Vec::new();
-    for episode in state.episodes.iter().filter(|e| e.is_ongoing() && new.contains(&e.number)) {
+    for episode in new.iter().filter_map(|id| state.episodes.get(id)).filter(|e| e.is_ongoing()) {
         let by = covering(state, episode, |own| own.acknowledgement.is_some());
         covered.extend(by.map(|by| (episode.key(), by.acknowledgement.clone())));
     }

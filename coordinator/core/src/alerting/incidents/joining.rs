@@ -1,5 +1,5 @@
-//! Decides which incident each new episode belongs to. This runs once at the end of a command, so a
-//! storm of alerts costs one pass over the episodes, not one for each alert.
+//! Decides which incident each new episode belongs to. This runs once at the end of a command. It
+//! reads all episodes only while a probe is down on which others depend.
 //!
 //! A new episode joins the open incident of its probe or service, or begins one. Then incidents
 //! with the same cause or the same start merge, and keep the older number. Last, an acknowledgement
@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use probity_proto::v1::*;
 
 use super::coverage;
+use super::open::Open;
 use super::together::{self, IsExcused};
 use super::topics::{self, Topic};
 use super::view::{self, Incident, current_number};
@@ -24,9 +25,6 @@ use crate::state::facts::Fact;
 use crate::state::{Rule, State};
 use crate::table::{Key, Record};
 
-/// How long alerts can join an outage that was reported late. The probers reconnect one by one.
-const LATE_JOIN_US: i64 = 120 * 1_000_000;
-
 /// Finds the incidents of the episodes that this command has opened.
 pub(crate) fn update(state: &mut State, is_excused: IsExcused) {
     let has_fired = state.current.facts.iter().any(|fact| matches!(fact, Fact::AlertFired { .. }));
@@ -34,16 +32,27 @@ pub(crate) fn update(state: &mut State, is_excused: IsExcused) {
         return;
     }
     let new = join_by_topic(state);
-    join_causes(state);
+    let has_causes = is_any_dependency_down(state);
+    if has_causes {
+        join_causes(state);
+    }
     if state.follows(Rule::OneKeyPerFailure) {
         join_together(state, &new, is_excused);
     }
-    mark_consequences(state);
+    if has_causes {
+        mark_consequences(state);
+    }
     coverage::pass_on(state, &new);
 }
 
+fn is_any_dependency_down(state: &State) -> bool {
+    let needed = state.index.dependencies.keys();
+    let mut all = needed.flat_map(|(of, name)| checks::records_of_probe(state, of, name));
+    all.any(|check| check.verdict() == Verdict::Down)
+}
+
 /// Merges the incidents that began at one time.
-fn join_together(state: &mut State, new: &BTreeSet<u64>, is_excused: IsExcused) {
+fn join_together(state: &mut State, new: &[Key], is_excused: IsExcused) {
     let mut merged = BTreeMap::new();
     for (first, later) in together::pairs(state, new, is_excused) {
         let (first, later) = (follow(&merged, first), follow(&merged, later));
@@ -51,7 +60,8 @@ fn join_together(state: &mut State, new: &BTreeSet<u64>, is_excused: IsExcused) 
             merged.insert(first.max(later), first.min(later));
         }
     }
-    let moved = state.episodes.iter().filter(|e| merged.contains_key(&current_number(e)));
+    let ids = merged.keys().flat_map(|incident| state.index.episodes.of_incident(*incident));
+    let moved = ids.filter_map(|id| state.episodes.get(id));
     let places = moved.map(|episode| {
         let incident = follow(&merged, current_number(episode));
         (episode.key(), Place { incident, is_consequence: episode.is_consequence })
@@ -65,50 +75,11 @@ fn follow(merged: &BTreeMap<u64, u64>, number: u64) -> u64 {
     std::iter::successors(Some(number), |n| merged.get(n).copied()).last().unwrap_or(number)
 }
 
-/// The incidents that take further episodes, by topic and number. Each has the latest time at which
-/// the failure of such an episode may have begun.
-#[derive(Default)]
-struct Open<'a>(BTreeMap<Topic<'a>, BTreeMap<u64, (Place, i64)>>);
-
-impl<'a> Open<'a> {
-    fn of(state: &'a State) -> Open<'a> {
-        let mut open = Open::default();
-        for e in state.episodes.iter().filter(|episode| episode.incident != 0) {
-            let place = Place { incident: current_number(e), is_consequence: e.is_consequence };
-            open.add(state, e, place);
-        }
-        open
-    }
-
-    fn add(&mut self, state: &'a State, episode: &'a EpisodeRecord, place: Place) {
-        let is_handing_over =
-            episode.ending() == Ending::Replaced && episode.resolved_at_us == state.now();
-        let is_arriving = episode.reported_late && state.now() - episode.fired_at_us < LATE_JOIN_US;
-        let until_us = match episode.outage {
-            _ if !episode.is_over() || is_handing_over => i64::MAX,
-            Some(runs) if is_arriving => runs.last_us,
-            Some(_) | None => return,
-        };
-        for topic in topics::of(state, episode) {
-            let known = self.0.entry(topic).or_default().entry(place.incident);
-            let (known, latest_us) = known.or_insert((place, until_us));
-            known.is_consequence &= place.is_consequence;
-            *latest_us = until_us.max(*latest_us);
-        }
-    }
-
-    fn about(&self, topic: &Topic<'a>, began_us: i64) -> Option<Place> {
-        let mut newest_first = self.0.get(topic)?.values().rev();
-        newest_first.find(|(_, until_us)| began_us <= *until_us).map(|(place, _)| *place)
-    }
-}
-
-/// Gives each episode without an incident one, and returns the numbers of these episodes.
-fn join_by_topic(state: &mut State) -> BTreeSet<u64> {
-    let mut new: Vec<&EpisodeRecord> = state.episodes.iter().filter(|e| e.incident == 0).collect();
-    new.sort_unstable_by_key(|episode| episode.number);
-    let numbers = new.iter().map(|episode| episode.number).collect();
-    let mut open = Open::of(state);
+/// Gives each episode without an incident one, and returns the ids of these episodes.
+fn join_by_topic(state: &mut State) -> Vec<Key> {
+    let ids: Vec<Key> = state.index.episodes.unplaced().cloned().collect();
+    let new = Vec::from_iter(ids.iter().filter_map(|id| state.episodes.get(id)));
+    let mut open = Open::of(state, new.iter().flat_map(|episode| topics::of(state, episode)));
     let mut places = Vec::new();
     for episode in new {
         let topics = topics::of(state, episode);
@@ -118,7 +89,7 @@ fn join_by_topic(state: &mut State) -> BTreeSet<u64> {
         places.push((episode.key(), place));
     }
     put(state, places);
-    numbers
+    ids
 }
 
 fn put(state: &mut State, places: Vec<(Key, Place)>) {
@@ -137,7 +108,7 @@ fn join_causes(state: &mut State) {
     if caused.is_empty() {
         return;
     }
-    let open = Open::of(state);
+    let open = Open::of(state, caused.iter().flat_map(|(_, causes)| causes.iter().copied()));
     let mut first_victims = BTreeMap::new();
     let mut merged: BTreeMap<u64, u64> = BTreeMap::new();
     for (incident, causes) in caused {
@@ -217,14 +188,16 @@ fn causes_of<'a>(
 /// Marks the episodes whose causes have alerts. An incident can also hold unrelated failures that
 /// began at the same time, so each episode is examined by itself.
 fn mark_consequences(state: &mut State) {
-    let open = Open::of(state);
     let mut down = DownSince::new();
+    let unmarked = state.episodes.iter().filter(|e| !e.is_over() && !e.is_consequence);
+    let caused = Vec::from_iter(unmarked.map(|e| (e, causes_of(state, e, &mut down))));
+    let open = Open::of(state, caused.iter().flat_map(|(_, causes)| causes.iter().copied()));
     let mut places = Vec::new();
-    for episode in state.episodes.iter().filter(|e| !e.is_over() && !e.is_consequence) {
+    for (episode, causes) in caused {
         let incident = current_number(episode);
         let is_here =
             |cause: &_| open.about(cause, i64::MAX).is_some_and(|place| place.incident == incident);
-        if causes_of(state, episode, &mut down).iter().any(is_here) {
+        if causes.iter().any(is_here) {
             places.push((episode.key(), Place { incident, is_consequence: true }));
         }
     }

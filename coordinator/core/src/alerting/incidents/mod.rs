@@ -8,6 +8,7 @@
 pub(super) mod coverage;
 pub(crate) mod joining;
 pub mod news;
+mod open;
 mod together;
 pub(crate) mod topics;
 mod view;

@@ -16,6 +16,7 @@ use crate::alerting::alerts::failure::{HasFailure, TOGETHER_US};
 use crate::alerting::conditions::findings::shared_part;
 use crate::alerting::recipients::routes;
 use crate::state::State;
+use crate::table::Key;
 
 /// Tells whether a maintenance or a silence mutes an episode. The caller supplies it, because
 /// silences in turn refer to incidents.
@@ -47,20 +48,25 @@ fn are_together(first: &EpisodeRecord, later: &EpisodeRecord) -> bool {
         || first.is_ongoing() && shared_part(first).is_some_and(|p| Some(p) == shared_part(later))
 }
 
-/// Returns the pairs of incidents that must merge because of the episodes numbered `new`.
-pub(super) fn pairs(state: &State, new: &BTreeSet<u64>, is_excused: IsExcused) -> Vec<(u64, u64)> {
-    let mut open: Vec<_> = state.episodes.iter().filter_map(|e| Some((class(e)?, e))).collect();
+/// Returns the pairs of incidents that must merge because of the episodes with the ids `new`.
+pub(super) fn pairs(state: &State, new: &[Key], is_excused: IsExcused) -> Vec<(u64, u64)> {
+    // A muted failure is not on the page, so nobody who acknowledges that page knows of it.
+    let classified = |id: &Key| {
+        let episode = state.episodes.get(id)?;
+        let class = class(episode)?;
+        let is_muted = episode.routed_at_us == 0 && is_excused(state, episode);
+        if is_muted { None } else { Some((class, episode)) }
+    };
+    let new = Vec::from_iter(new.iter().filter_map(classified));
+    let namespaces = BTreeSet::from_iter(new.iter().map(|(class, _)| class.namespace));
+    let new = BTreeSet::from_iter(new.iter().map(|(_, episode)| episode.number));
+    let parts = namespaces.iter().flat_map(|namespace| state.index.episodes.parts_in(namespace));
+    let mut open = Vec::from_iter(parts.filter_map(|mut ids| ids.find_map(classified)));
     open.sort_unstable_by_key(|(_, episode)| episode.number);
-    let mut seen = BTreeSet::new();
     // The first episodes of the incidents, by their classes and routes.
     let mut firsts: BTreeMap<_, Vec<&EpisodeRecord>> = BTreeMap::new();
     let mut pairs = Vec::new();
     for (class, episode) in open {
-        // A muted failure is not on the page, so nobody who acknowledges that page knows of it.
-        let is_muted = episode.routed_at_us == 0 && is_excused(state, episode);
-        if is_muted || !seen.insert((current_number(episode), class.is_urgent, class.namespace)) {
-            continue;
-        }
         let routes = routes::signature(state, &episode.namespace, &episode.labels);
         let earlier = firsts.entry((class, routes)).or_default();
         match earlier.iter().rfind(|first| are_together(first, episode)) {

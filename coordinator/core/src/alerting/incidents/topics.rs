@@ -1,11 +1,13 @@
 //! What an alert is about. Alerts that share a topic and overlap in time are one incident.
 
 use probity_proto::v1::EpisodeRecord;
+use probity_proto::{ResourceKind, key};
 
 use crate::alerting::alerts::regional;
 use crate::alerting::alerts::{definitions, labels};
 use crate::slo;
-use crate::state::State;
+use crate::state::episode_index::Naming;
+use crate::state::{State, slos};
 
 /// One thing in a namespace that alerts can be about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -52,4 +54,36 @@ pub(crate) fn of<'a>(state: &'a State, episode: &'a EpisodeRecord) -> Vec<Topic<
     let of_slo = Topic::Other { namespace, name: slo::slo_name(&episode.slo), alert_name };
     let probe = Some(probe.map_or(of_slo, |name| Topic::Probe { namespace, name }));
     probe.into_iter().chain(services.map(|name| Topic::Service { namespace, name })).collect()
+}
+
+/// Episodes among which are all that have this topic. `None` if only a scan finds them.
+pub(super) fn candidates<'a>(
+    state: &'a State,
+    topic: Topic<'a>,
+) -> Option<Box<dyn Iterator<Item = &'a EpisodeRecord> + 'a>> {
+    Some(match topic {
+        Topic::Probe { namespace, name } => {
+            Box::new(definitions::episodes_of_probe(state, namespace, name))
+        }
+        Topic::Service { namespace, name } => {
+            let ids = state.index.episodes.naming(Naming::Service, namespace, name);
+            let slos = [&state.index.labels, &state.index.objective_labels].into_iter().flat_map(
+                move |index| index.names(ResourceKind::Slo.name(), namespace, ("service", name)),
+            );
+            let of_probes = slos.filter_map(move |slo| slo::find(state, namespace, slo)).flat_map(
+                move |(_, slo)| definitions::episodes_of_probe(state, namespace, &slo.probe),
+            );
+            Box::new(ids.filter_map(move |id| state.episodes.get(id)).chain(of_probes))
+        }
+        // Unlike Probity's own alerts, these can come from thousands of probes together.
+        Topic::Other { namespace, name, alert_name: labels::CERTIFICATE | labels::WARNING } => {
+            Box::new(definitions::episodes_of_probe(state, namespace, name))
+        }
+        Topic::Other { namespace, name, alert_name: labels::BUDGET_BURN } => {
+            let slos = [format!("{name}/"), format!("{name}{}", slos::SEPARATOR)].into_iter();
+            let prefix = key::prefix(&[namespace]);
+            Box::new(slos.flat_map(move |slo| state.episodes.prefix(&format!("{prefix}{slo}"))))
+        }
+        Topic::GameDay { .. } | Topic::Other { .. } => return None,
+    })
 }

@@ -12,6 +12,7 @@ use crate::alerting::alerts::definitions;
 use crate::alerting::alerts::failure::{self, HasFailure};
 use crate::alerting::outages::outage::{self, Outage, Period};
 use crate::state::State;
+pub use crate::state::episode_index::{current_number, own_number};
 
 /// The episodes of one incident. There is at least one.
 #[derive(Debug, Clone)]
@@ -19,16 +20,6 @@ pub struct Incident<'a> {
     number: u64,
     /// The leading episode first, then the others by age.
     episodes: Vec<&'a EpisodeRecord>,
-}
-
-/// The incident in which an episode began. Before command version 2, each episode is its own.
-pub fn own_number(episode: &EpisodeRecord) -> u64 {
-    if episode.incident == 0 { episode.number } else { episode.incident }
-}
-
-/// The incident that an episode belongs to now.
-pub fn current_number(episode: &EpisodeRecord) -> u64 {
-    if episode.continued_in == 0 { own_number(episode) } else { episode.continued_in }
 }
 
 /// All incidents, by their numbers.

@@ -9,7 +9,7 @@ use probity_proto::{ResourceKind, key};
 use crate::alerting::alerts::definitions;
 use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::conditions::dependencies::{self, selected_by};
-use crate::state::State;
+use crate::state::{Rule, State};
 use crate::{checks, maintenance};
 
 /// Returns the running window that holds back an episode: its own, or that of a dependency.
@@ -57,12 +57,16 @@ pub fn is_covered(state: &State, namespace: &str, probe: &str) -> bool {
         .any(|check| check.verdict() == Verdict::Down)
 }
 
-/// Any run can end such a hold, so each command examines the namespaces that can have one.
+/// Any run can end such a hold, so commands examine the namespaces that can have one.
 pub(crate) fn recheck(state: &mut State) {
+    if state.current.has_only_attempts && state.follows(Rule::OnlyWhatChanged) {
+        return;
+    }
     let covering = maintenance::all_running(state)
         .filter(|window| window.spec.as_ref().is_some_and(|spec| spec.suppress_dependents));
-    let prefixes: Vec<String> = covering.map(|window| key::prefix(&[&window.namespace])).collect();
-    state.current.held_alerts.extend(prefixes);
+    for namespace in Vec::from_iter(covering.map(|window| window.namespace.clone())) {
+        state.current.recheck_namespace(&namespace);
+    }
 }
 
 /// The stored probes of all namespaces that depend on those of a maintenance, and are not in it.

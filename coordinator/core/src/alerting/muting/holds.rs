@@ -7,7 +7,7 @@
 //!
 //! To add a source of holds: add a variant to [`Hold`], a line to [`of_episode`], and one to
 //! `next_change_us` if holds begin or end at a certain time. When something else changes the
-//! holds, call `state.current.recheck_holds`.
+//! holds, call `state.current.recheck_source` or `recheck_namespace`.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,6 +16,7 @@ use probity_proto::v1::*;
 use probity_proto::{key, severity};
 
 use crate::alerting::alerts::decisions;
+use crate::alerting::alerts::scope::Scope;
 use crate::alerting::conditions::rehearsals;
 use crate::alerting::muting::{after_maintenance, dependents, silences, stop};
 use crate::alerting::outages::ending;
@@ -197,7 +198,7 @@ pub fn in_effect(state: &State, episode: &EpisodeRecord) -> Vec<Hold> {
 /// Returns the earliest end of any silence or announced stop, if there is one. The holds must
 /// be checked again at that time.
 ///
-/// Maintenance windows are left out, because their start and end already trigger `recheck_holds`.
+/// Maintenance windows are left out, because their start and end already cause a check.
 fn next_change_us(state: &State) -> Option<i64> {
     silences::next_end_us(state).into_iter().chain(stop::until_us(state)).min()
 }
@@ -226,9 +227,9 @@ pub(crate) fn set_timer(state: &mut State) {
     }
 }
 
-/// Notes in the firing episodes of a namespace whether they are held.
-pub(crate) fn update(state: &mut State, namespace: &str) {
-    let all = state.episodes.prefix(&key::prefix(&[namespace])).filter(|e| e.resolved_at_us == 0);
+/// Notes in the firing episodes of a scope whether they are held.
+pub(crate) fn update(state: &mut State, scope: &Scope) {
+    let all = scope.episodes(state).filter(|e| e.resolved_at_us == 0);
     let mut episodes: Vec<(bool, Key)> = all.map(|e| (!is_urgent(e), Key::from(&e.id))).collect();
     // Urgent alerts come first, because they can hold back the others.
     episodes.sort_unstable();

@@ -6,15 +6,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use probity_proto::severity;
 use probity_proto::times::MINUTE_US;
 use probity_proto::v1::*;
-use probity_proto::{key, severity};
 
 use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::conditions::rehearsals;
 use crate::alerting::outbox::undelivered;
 use crate::alerting::recipients::routes::{self, TimedRoute};
 use crate::state::State;
+use crate::state::route_index::Trait;
 use crate::table::{pair_key, path_key};
 
 /// Why a receiver does not get an alert yet.
@@ -51,10 +52,11 @@ fn receivers<'a>(state: &'a State, episode: &EpisodeRecord) -> Receivers<'a> {
     let failing = routes::failing_receiver(episode);
     // A ticket about lost pages keeps the hours of all routes, and a page keeps none.
     let takes_all_routes = failing.is_some() && !episode.is_urgent();
-    for (resource, route) in routes::of_namespace(state, &episode.namespace) {
-        if !takes_all_routes && !routes::applies(episode, &resource.name, route) {
-            continue;
-        }
+    let all = match takes_all_routes {
+        true => routes::of_namespace(state, &episode.namespace).collect(),
+        false => routes::of_episode(state, episode),
+    };
+    for (resource, route) in all {
         let names = route
             .receivers
             .iter()
@@ -76,20 +78,14 @@ fn receivers<'a>(state: &'a State, episode: &EpisodeRecord) -> Receivers<'a> {
 
 /// Whether a receiver has accepted an alert, or probably will soon.
 fn takes(state: &State, episode: &EpisodeRecord, receiver: &str) -> bool {
-    let fails = |row: &OutboxRecord| {
-        let is_paused =
-            row.attempts > 0 && row.next_attempt_at_us - row.attempted_at_us > MINUTE_US;
-        row.delivered_revision == 0
-            && (row.given_up || undelivered::has_failed_often(row) || is_paused)
-            || row.is_unconfirmed()
-    };
     routes::audience(state, &episode.namespace, receiver).is_some()
-        && !state.outbox.get(&pair_key(&episode.id, receiver)).is_some_and(fails)
+        && !state.outbox.get(&pair_key(&episode.id, receiver)).is_some_and(undelivered::is_failing)
 }
 
 /// The receivers that get a firing alert only when their route opens.
 pub fn waiting<'a>(state: &'a State, episode: &EpisodeRecord) -> BTreeMap<&'a String, Wait<'a>> {
-    if episode.resolved_at_us != 0 || rehearsals::diverted_to(episode).is_some() {
+    let has_hours = state.index.routes.has(&episode.namespace, Trait::Hours);
+    if !has_hours || episode.resolved_at_us != 0 || rehearsals::diverted_to(episode).is_some() {
         return BTreeMap::new();
     }
     let Receivers { mut open, mut closed } = receivers(state, episode);
@@ -123,6 +119,5 @@ pub(crate) fn limit_timers(state: &State, namespace: &str, route: &mut TimedRout
         severity::is_urgent(episode.severity_text())
             && (episode.fired_at_us < since_us || !is_taken())
     };
-    let episodes = state.episodes.prefix(&key::prefix(&[namespace]));
-    route.resting = episodes.filter(|episode| !goes_on(episode)).map(|e| e.number).collect();
+    route.episodes.retain(|id| state.episodes.get(id).is_some_and(goes_on));
 }

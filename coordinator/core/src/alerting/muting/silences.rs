@@ -85,7 +85,7 @@ pub(crate) fn add(
     let subject = format!("Silence/{id}");
     audit::record_in(state, command, &op.namespace, "silence", &subject, "", &text);
     state.silences.put(silence);
-    state.current.recheck_holds(&[&op.namespace]);
+    state.current.recheck_namespace(&op.namespace);
     Ok(id)
 }
 
@@ -102,7 +102,7 @@ pub(crate) fn end(state: &mut State, command: &Command, op: &EndSilence) -> Resu
     let subject = format!("Silence/{}", op.id);
     let text = describe(&silence);
     audit::record_in(state, command, &op.namespace, "unsilence", &subject, &text, "");
-    state.current.recheck_holds(&[&op.namespace]);
+    state.current.recheck_namespace(&op.namespace);
     Ok(())
 }
 

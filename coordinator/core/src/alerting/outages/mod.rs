@@ -105,7 +105,7 @@ fn advance(state: &mut State, key: &Key) -> Vec<String> {
     let Some(outage) = state.outages.get(key).filter(|outage| outage.state() != new) else {
         return left;
     };
-    state.current.recheck_holds(&[&subjects::of(outage).namespace]);
+    subjects::recheck(&mut state.current, subjects::of(outage));
     if new == OutageState::Over {
         left.extend(subjects::burn_episodes(state, subjects::of(outage)).map(|e| e.id.clone()));
         left.extend(state.outages.remove(key).into_iter().flat_map(|outage| outage.episodes));
@@ -125,7 +125,7 @@ fn settle(state: &mut State, id: &str) {
     if !must_wait && !has_ended {
         return;
     }
-    state.current.recheck_holds(&[&episode.namespace]);
+    state.current.recheck_source(&episode.namespace, &episode.slo);
     if has_ended {
         decisions::mark_over(state, id);
     } else {

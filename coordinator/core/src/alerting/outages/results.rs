@@ -90,7 +90,7 @@ fn open_under_burn(state: &mut State, span: &SlotSpan<'_>) {
     let failed = limits.filter(|limit_us| class_of(span, *limit_us) == Class::Bad);
     for subject in failed.map(|limit_us| subjects::of_check(check, limit_us)).collect::<Vec<_>>() {
         if !state.outages.holds(&outage_key(&subject)) {
-            state.current.recheck_holds(&[&subject.namespace]);
+            subjects::recheck(&mut state.current, &subject);
             state.outages.put(OutageRecord { subject: Some(subject), ..OutageRecord::default() });
         }
     }

@@ -10,13 +10,20 @@ use probity_proto::v1::*;
 use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::alerts::regional;
 use crate::alerting::{AlertSource, HasSource};
-use crate::state::{State, outage_key};
+use crate::state::{CurrentCommand, State, outage_key};
 use crate::{checks, slo};
 
 /// The subject of a stored outage.
 pub(crate) fn of(outage: &OutageRecord) -> &OutageSubject {
     static NONE: LazyLock<OutageSubject> = LazyLock::new(OutageSubject::default);
     outage.subject.as_ref().unwrap_or(&NONE)
+}
+
+/// Has the alerts about a subject routed again. Its name is that of a probe, or another source.
+pub(super) fn recheck(current: &mut CurrentCommand, subject: &OutageSubject) {
+    let OutageSubject { namespace, name, target, .. } = subject;
+    current.recheck_source(namespace, &AlertSource::Probe { probe: name, target }.to_string());
+    current.recheck_source(namespace, name);
 }
 
 /// The failures of a check or, with a limit, its slow runs.

@@ -157,7 +157,7 @@ fn is_accepted_or_promising(row: &OutboxRecord) -> bool {
 /// other receivers are notified, even if they have not confirmed the "firing" notification.
 ///
 /// A pager drops the resolve of an alert that it does not have, so the outage would leave no trace
-/// there. It gets the "firing" notification first.
+/// there. It gets the "firing" notification first. So does a webhook that works, but has a queue.
 ///
 /// While the budget recovers, this ends the alert only for people.
 pub(crate) fn end(state: &mut State, key: &str) {
@@ -166,15 +166,29 @@ pub(crate) fn end(state: &mut State, key: &str) {
     let stage = Stage::of(row);
     let fires_first = stage == Stage::Firing && row.delivered_revision == 0 && !row.given_up;
     let is_handed_over = episode.ending() == Ending::Replaced && row.route.is_empty();
+    let is_queued = state.follows(Rule::QueuedAlertsArrive)
+        && episode.ending() == Ending::Recovered
+        && undelivered::is_only_queued(row);
     let transition = match routes::audience(state, &row.namespace, &row.receiver) {
         _ if stage.has_ended() => return,
         Some(Audience::Pager) if fires_first => Transition::EndUnconfirmed,
         Some(Audience::Readers) if is_handed_over => Transition::HandOver,
         Some(Audience::Pager | Audience::Readers) => Transition::End,
         _ if episode.is_budget_recovering() => return,
+        Some(Audience::Webhook) if fires_first && is_queued => Transition::EndUnconfirmed,
         _ => Transition::End,
     };
     advance(state, key, transition);
+    await_plan(state, key);
+}
+
+/// Holds back the resolve of a page, because `pages/` can decide about it in a later command.
+fn await_plan(state: &mut State, key: &str) {
+    let is_unplanned =
+        |row: &OutboxRecord| !row.route.is_empty() && Stage::of(row) == Stage::Resolving;
+    if state.follows(Rule::OnlyWhatChanged) && state.outbox.get(key).is_some_and(is_unplanned) {
+        advance(state, key, Transition::Hold);
+    }
 }
 
 /// Whether a notification in the outbox is due to be sent. A `next_attempt_at_us` of 0 means that
@@ -246,8 +260,8 @@ pub(crate) fn on_effects_done(state: &mut State, done: &[EffectDone]) {
     for effect in done {
         timeline::note_delivery(state, effect);
         let key = pair_key(&effect.episode, &effect.receiver);
-        let was_promising = state.outbox.get(&key).is_some_and(is_accepted_or_promising);
         let Some(row) = state.outbox.get_mut(&key) else { continue };
+        let before = Standing::of(row);
         // The episode changed while the notification was sent. The newer state still has to be
         // sent.
         if row.revision != effect.revision {
@@ -280,19 +294,49 @@ pub(crate) fn on_effects_done(state: &mut State, done: &[EffectDone]) {
         if row.given_up {
             undelivered::record_given_up(state, &row);
         }
-        if Stage::of(&row) == Stage::FiringLate
-            && (effect.delivered || row.given_up || is_too_late(state, &row))
-        {
+        if Stage::of(&row) == Stage::FiringLate && (effect.delivered || skips_firing(state, &row)) {
             advance(state, &key, Transition::End);
+            await_plan(state, &key);
         }
+        follow_attempt(state, effect, &row, before);
+    }
+}
+
+/// What the holds, the routes and the pages read from the attempts at a notification.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Standing {
+    /// An urgent alert holds back other alerts only while it reaches a receiver.
+    is_promising: bool,
+    /// A closed route takes an urgent alert that fails at the open ones.
+    is_failing: bool,
+    /// The notification was sent although it should wait, or it must be followed by its resolve.
+    is_out_of_step: bool,
+}
+
+impl Standing {
+    fn of(row: &OutboxRecord) -> Standing {
+        Standing {
+            is_promising: is_accepted_or_promising(row),
+            is_failing: undelivered::is_failing(row),
+            is_out_of_step: row.suppressed || row.resolve_follows && !row.route.is_empty(),
+        }
+    }
+}
+
+/// Asks the later steps of the command to examine what an attempt has changed in `row`.
+fn follow_attempt(state: &mut State, effect: &EffectDone, row: &OutboxRecord, before: Standing) {
+    let after = Standing::of(row);
+    let has_changed = if state.follows(Rule::OnlyWhatChanged) {
+        if effect.delivered {
+            state.current.delivered.push(pair_key(&row.episode, &row.receiver));
+        }
+        after != before || before.is_out_of_step
+    } else {
         state.current.routed.insert(row.namespace.clone());
-        // An urgent alert holds back other alerts only while it reaches a receiver. If that has
-        // changed, the holds are checked again.
-        if is_accepted_or_promising(&row) != was_promising
-            && let Some(episode) = state.episodes.get(&row.episode)
-        {
-            state.current.recheck_holds(&[&episode.namespace, &episode.slo]);
-        }
+        after.is_promising != before.is_promising
+    };
+    if has_changed && let Some(episode) = state.episodes.get(&row.episode) {
+        state.current.recheck_source(&episode.namespace, &episode.slo);
     }
 }
 
@@ -338,9 +382,13 @@ fn record_notified(state: &mut State, row: &OutboxRecord, at_us: i64) {
     state.record_fact(fact);
 }
 
-fn is_too_late(state: &State, row: &OutboxRecord) -> bool {
-    let episode = state.episodes.get(&row.episode);
-    episode.is_none_or(|episode| {
+/// Whether a receiver that has not accepted an alert which has ended gets only its resolve.
+fn skips_firing(state: &State, row: &OutboxRecord) -> bool {
+    let is_too_late = state.episodes.get(&row.episode).is_none_or(|episode| {
         state.now() - episode.resolved_at_us.max(episode.over_at_us) > LATE_FIRING_US
-    })
+    });
+    let is_broken_webhook = state.follows(Rule::QueuedAlertsArrive)
+        && !undelivered::is_only_queued(row)
+        && routes::audience(state, &row.namespace, &row.receiver) == Some(Audience::Webhook);
+    row.given_up || is_too_late || is_broken_webhook
 }

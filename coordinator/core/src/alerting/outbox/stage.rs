@@ -15,7 +15,7 @@ pub enum Stage {
     Firing,
     /// A hold began before the receiver confirmed the alert, which it may have all the same.
     Held,
-    /// The alert has ended, but a pager must accept it before its resolve.
+    /// The alert has ended, but a pager or a webhook must accept it before its resolve.
     FiringLate,
     /// The resolve waits for the rest of the outage.
     ResolveWaits,

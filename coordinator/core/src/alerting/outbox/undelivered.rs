@@ -8,6 +8,7 @@
 //! people get only the newest state of that alert, not one message for each firing.
 
 use probity_proto::ResourceKind;
+use probity_proto::times::MINUTE_US;
 use probity_proto::v1::*;
 
 use super::deleted_receivers;
@@ -20,6 +21,7 @@ use crate::table::{Key, Record};
 const FAILED_ATTEMPTS: u32 = 3;
 /// A second attempt that ends this long after the first has waited for two usual time limits.
 const LONG_ATTEMPT_US: i64 = 20_000_000;
+const TOO_MANY_REQUESTS: u32 = 429;
 
 /// Whether the receiver of a notification is not expected to answer soon.
 pub(crate) fn has_failed_often(row: &OutboxRecord) -> bool {
@@ -27,6 +29,19 @@ pub(crate) fn has_failed_often(row: &OutboxRecord) -> bool {
         && row.last_status == 0
         && row.attempted_at_us - row.undelivered_since_us >= LONG_ATTEMPT_US;
     row.attempts >= FAILED_ATTEMPTS || has_waited_long
+}
+
+/// Whether the receiver has not accepted the alert, and probably will not soon.
+pub(crate) fn is_failing(row: &OutboxRecord) -> bool {
+    let is_paused = row.attempts > 0 && row.next_attempt_at_us - row.attempted_at_us > MINUTE_US;
+    row.delivered_revision == 0 && (row.given_up || has_failed_often(row) || is_paused)
+        || row.is_unconfirmed()
+}
+
+/// Whether a notification only waits for its turn: no attempt has failed, or the receiver has asked
+/// for a pause.
+pub fn is_only_queued(row: &OutboxRecord) -> bool {
+    row.attempts == 0 || row.last_status == TOO_MANY_REQUESTS
 }
 
 /// Whether a notification is undelivered. It becomes undelivered when an attempt to send it fails,

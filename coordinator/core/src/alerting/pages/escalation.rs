@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use probity_proto::key;
 use probity_proto::v1::*;
 
 use super::timers::Timers;
@@ -52,13 +51,12 @@ fn due_rows(
     route: &TimedRoute,
     timers: &mut Timers,
 ) -> Vec<OutboxRecord> {
-    let episodes = state.episodes.prefix(&key::prefix(&[namespace])).filter(|e| {
+    let episodes = route.episodes.iter().filter_map(|id| state.episodes.get(id)).filter(|e| {
         let goes_on = !e.held && (!e.is_over() || e.ending() == Ending::Replaced);
         e.routed_at_us != 0
             && rehearsals::diverted_to(e).is_none()
             && e.acknowledgement.is_none()
             && goes_on
-            && routes::follows(e, route)
             // If each receiver of the route has its own alert, only the first one's escalates.
             && routes::only_receiver(e).is_none_or(|to| route.spec.receivers.first() == Some(to))
     });

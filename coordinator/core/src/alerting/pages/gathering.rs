@@ -4,6 +4,8 @@
 //! their alerts about one failure are too. A message therefore also waits for the alerts that are
 //! about to join it, for at most one interval and 30 s. A failure of one target waits for nothing.
 
+use std::collections::BTreeMap;
+
 use probity_proto::key;
 use probity_proto::times::SECOND_US;
 use probity_proto::v1::alert_evidence::Problem;
@@ -17,6 +19,7 @@ use crate::alerting::conditions::probe_alerts;
 use crate::alerting::outages::subjects;
 use crate::alerting::recipients::routes;
 use crate::state::{Rule, State};
+use crate::table::{Key, Record};
 
 const WAIT_MAX_US: u64 = 30 * SECOND_US as u64;
 /// A report can be this late.
@@ -28,6 +31,7 @@ pub(super) fn is_complete(
     channel: &Channel<'_>,
     waiting: &[(Line<'_>, i64)],
     timers: &mut Timers,
+    pending: &mut Pending,
 ) -> bool {
     let Some((first, since_us)) = waiting.iter().copied().min_by_key(|(_, at_us)| *at_us) else {
         return false;
@@ -45,7 +49,7 @@ pub(super) fn is_complete(
     let checks = subjects::checks_of(state, &episode.namespace, episode.source());
     let wait_us = checks.first().map_or(0, |check| check.interval_us.min(WAIT_MAX_US) + REPORT_US);
     let until_us = since_us.saturating_add_unsigned(wait_us);
-    if until_us <= state.now() || !expects_more(state, episode, until_us) {
+    if until_us <= state.now() || !expects_more(state, episode, until_us, pending) {
         return true;
     }
     // An alert that stays away causes no event.
@@ -53,20 +57,55 @@ pub(super) fn is_complete(
 }
 
 /// Whether another alert for the same people may fire by `until_us`, about the same trouble.
-fn expects_more(state: &State, episode: &EpisodeRecord, until_us: i64) -> bool {
-    let namespace = &episode.namespace;
+fn expects_more(
+    state: &State,
+    episode: &EpisodeRecord,
+    until_us: i64,
+    pending: &mut Pending,
+) -> bool {
     match episode.evidence.as_ref().and_then(|evidence| evidence.problem.as_ref()) {
         // A certificate that many sites share is seen by one after the other. It can wait.
         Some(Problem::Certificate(_)) => !episode.is_urgent(),
-        Some(Problem::Down(_) | Problem::Burn(_)) => {
-            let own = routes::signature(state, namespace, &episode.labels);
-            let alerts = state.alerts.prefix(&key::prefix(&[namespace]));
-            let mut pending = alerts.filter(|alert| alert.state() == AlertState::Pending);
-            pending.any(|alert| {
-                probe_alerts::labels_if_due(state, alert, until_us)
-                    .is_some_and(|labels| routes::signature(state, namespace, &labels) == own)
-            })
-        }
+        Some(Problem::Down(_) | Problem::Burn(_)) => pending.is_any_due(state, episode, until_us),
         Some(_) | None => false,
+    }
+}
+
+/// The pending alerts of one namespace, as far as they were read. The messages of 500 teams then
+/// read each alert once, and a single message stops at the first alert that it waits for.
+#[derive(Default)]
+pub(super) struct Pending {
+    /// The key of the last alert that was read.
+    after: Option<Key>,
+    /// When the first alert is due, by the signature of its routes.
+    due_us: BTreeMap<Vec<Vec<String>>, i64>,
+}
+
+impl Pending {
+    /// Whether an alert with the routes of `episode` is due by `until_us`.
+    fn is_any_due(&mut self, state: &State, episode: &EpisodeRecord, until_us: i64) -> bool {
+        let namespace = &episode.namespace;
+        let own = routes::signature(state, namespace, &episode.labels);
+        let after = self.after.get_or_insert_with(|| key::prefix(&[namespace]).into());
+        let unread = state.alerts.after(after).take_while(|alert| alert.namespace == *namespace);
+        let mut last = None;
+        let mut unread = unread.inspect(|alert| last = Some(*alert));
+        let is_due = loop {
+            if self.due_us.get(&own).is_some_and(|due_us| *due_us <= until_us) {
+                break true;
+            }
+            let Some(alert) = unread.find(|a| a.state() == AlertState::Pending) else {
+                break false;
+            };
+            if let Some((due_us, labels)) = probe_alerts::due_with_labels(state, alert) {
+                let known = self.due_us.entry(routes::signature(state, namespace, &labels));
+                known.and_modify(|first_us| *first_us = due_us.min(*first_us)).or_insert(due_us);
+            }
+        };
+        drop(unread);
+        if let Some(alert) = last {
+            *after = alert.key();
+        }
+        is_due
     }
 }

@@ -8,7 +8,7 @@ use probity_proto::v1::*;
 use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::alerts::labels::Labels;
 use crate::alerting::outbox::stage::{Stage, Transition};
-use crate::alerting::recipients::routes::{self, Audience, TimedRoute};
+use crate::alerting::recipients::routes::{self, Audience};
 use crate::alerting::{incidents, outbox};
 use crate::state::State;
 use crate::table::Key;
@@ -44,11 +44,7 @@ pub(super) struct Channel<'a> {
 }
 
 /// The channels of a namespace.
-pub(super) fn channels<'a>(
-    state: &'a State,
-    namespace: &str,
-    all: &'a [TimedRoute],
-) -> Vec<Channel<'a>> {
+pub(super) fn channels<'a>(state: &'a State, namespace: &str) -> Vec<Channel<'a>> {
     let mut found: BTreeMap<(&str, &str), Vec<Line<'_>>> = BTreeMap::new();
     for row in state.outbox.prefix(&key::prefix(&[namespace])).filter(|r| !r.route.is_empty()) {
         if let Some(episode) = state.episodes.get(&row.episode) {
@@ -57,7 +53,7 @@ pub(super) fn channels<'a>(
     }
     let channel = |((name, receiver), mut lines): ((&str, &str), Vec<Line<'a>>)| {
         lines.sort_unstable_by_key(|line| line.episode.number);
-        let route = all.iter().find(|route| route.name == name).map(|route| &route.spec);
+        let route = routes::find(state, namespace, name);
         let deleted = outbox::deleted_receivers::find(state, namespace, receiver);
         let audience = routes::audience(state, namespace, receiver)
             .or_else(|| Some(deleted?.receiver.as_ref()?.audience()));

@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::OutageRecord;
 
-use super::gathering;
+use super::gathering::{self, Pending};
 use super::lines::{Channel, Line, PageKey, Step};
 use super::timers::Timers;
 use crate::alerting::alerts::failure::{self, HasFailure, TOGETHER_US};
@@ -164,7 +164,12 @@ impl<'a> Notified<'a> {
 }
 
 /// Returns the steps for the rows of a channel that wait for their first message.
-pub(super) fn plan(state: &State, channel: &Channel<'_>, timers: &mut Timers) -> Vec<(Key, Step)> {
+pub(super) fn plan(
+    state: &State,
+    channel: &Channel<'_>,
+    timers: &mut Timers,
+    pending: &mut Pending,
+) -> Vec<(Key, Step)> {
     let is_waiting = |line: &Line<'_>| {
         line.stage() == Stage::Waiting && line.episode.is_ongoing() && !line.episode.held
     };
@@ -198,7 +203,7 @@ pub(super) fn plan(state: &State, channel: &Channel<'_>, timers: &mut Timers) ->
         }
     }
     for ((labels, _), waiting) in messages {
-        if !gathering::is_complete(state, channel, &waiting, timers) {
+        if !gathering::is_complete(state, channel, &waiting, timers, pending) {
             continue;
         }
         let mut new_key = None;

@@ -9,6 +9,7 @@
 //! forgets one.
 
 pub(crate) mod acknowledgements;
+mod deliveries;
 mod escalation;
 mod gathering;
 mod lines;
@@ -17,13 +18,17 @@ pub(crate) mod opening;
 pub(crate) mod reminders;
 mod resolves;
 mod rows;
+pub(crate) mod storm;
 mod timers;
 mod unseen;
 
 use crate::alerting::muting::hours;
-use crate::alerting::recipients::routes::{self, TimedRoute};
+use crate::alerting::recipients::routes;
 use crate::state::State;
+use crate::state::route_index::Trait;
 use crate::table::Key;
+pub(crate) use deliveries::follow_deliveries;
+use gathering::Pending;
 use lines::{Channel, Step};
 pub(crate) use rows::{address, follow_episodes, foresee};
 use timers::Timers;
@@ -34,31 +39,41 @@ pub(crate) fn next_deadline(state: &State) -> Option<i64> {
     Some(state.meta().routes_due_at_us).filter(|at| *at != 0)
 }
 
+/// Has all pages planned at this time, unless an earlier timer does that.
+pub(crate) fn plan_at(state: &mut State, at_us: i64) {
+    let at_us = at_us.max(storm::next_round_us(state));
+    if next_deadline(state).is_none_or(|next_us| at_us < next_us) {
+        state.meta_mut().routes_due_at_us = at_us;
+    }
+}
+
 /// Sends the messages, escalations, resolves and reminders of a namespace that are due.
 pub(crate) fn update(state: &mut State, namespace: &str) {
-    let mut timers = Timers { now: state.now(), next: next_deadline(state) };
+    let mut timers = Timers { now: state.now(), next: None };
+    let mut pending = Pending::default();
     let mut routes = routes::with_timers(state, namespace);
     routes.iter_mut().for_each(|route| hours::limit_timers(state, namespace, route));
-    follow_plan(state, namespace, &routes, |state, to| messages::plan(state, to, &mut timers));
-    if routes.iter().any(|route| !route.spec.escalate.is_empty()) {
+    follow_plan(state, namespace, |state, to| messages::plan(state, to, &mut timers, &mut pending));
+    if state.index.routes.has(namespace, Trait::Escalation) {
         // The pages of the first line decide when the next one is due, which needs messages too.
         escalation::update(state, namespace, &routes, &mut timers);
-        follow_plan(state, namespace, &routes, |state, to| messages::plan(state, to, &mut timers));
+        follow_plan(state, namespace, |state, to| {
+            messages::plan(state, to, &mut timers, &mut pending)
+        });
     }
-    follow_plan(state, namespace, &routes, resolves::plan);
+    follow_plan(state, namespace, resolves::plan);
     reminders::update(state, namespace, &routes, &mut timers);
-    if timers.next != next_deadline(state) {
-        state.meta_mut().routes_due_at_us = timers.next.unwrap_or_default();
+    if let Some(at_us) = timers.next {
+        plan_at(state, at_us);
     }
 }
 
 fn follow_plan(
     state: &mut State,
     namespace: &str,
-    routes: &[TimedRoute],
     mut plan: impl FnMut(&State, &Channel<'_>) -> Vec<(Key, Step)>,
 ) {
-    let channels = lines::channels(state, namespace, routes);
+    let channels = lines::channels(state, namespace);
     let steps: Vec<_> = channels.iter().flat_map(|channel| plan(state, channel)).collect();
     for (key, step) in steps {
         lines::take(state, &key, step);

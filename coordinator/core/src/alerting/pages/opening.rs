@@ -8,8 +8,7 @@ use crate::state::State;
 use crate::table::path_key;
 
 fn hours_of<'a>(state: &'a State, namespace: &str, name: &str) -> Option<&'a RouteHours> {
-    let (_, route) = routes::of_namespace(state, namespace).find(|(r, _)| r.name == name)?;
-    route.hours.as_ref()
+    routes::find(state, namespace, name)?.hours.as_ref()
 }
 
 /// Stores what the leader has computed, unless the route has changed meanwhile.

@@ -12,14 +12,23 @@ use crate::alerting::outages::ending;
 use crate::alerting::outbox;
 use crate::alerting::recipients::routes::{self, Audience, TimedRoute};
 use crate::state::State;
+use crate::state::route_index::Trait;
 use crate::table::pair_key;
 
 /// Queues the reminders that are due. The time counts from a receiver's last delivery, so a broken
 /// receiver collects no reminders. The alerts of a group share one reminder.
 pub(crate) fn update(state: &mut State, namespace: &str, all: &[TimedRoute], timers: &mut Timers) {
-    let repeating = all.iter().filter(|route| route.spec.repeat_every_us != 0);
-    let repeating: Vec<&TimedRoute> = repeating.collect();
-    if repeating.is_empty() {
+    // The shortest `repeatEvery` of each pair of an episode and a receiver.
+    let mut intervals_us: BTreeMap<(&str, &str), u64> = BTreeMap::new();
+    for TimedRoute { spec, episodes, .. } in all.iter().filter(|r| r.spec.repeat_every_us != 0) {
+        for id in episodes {
+            for receiver in routes::receivers(spec) {
+                let shortest = intervals_us.entry((id, receiver)).or_insert(u64::MAX);
+                *shortest = spec.repeat_every_us.min(*shortest);
+            }
+        }
+    }
+    if intervals_us.is_empty() {
         return;
     }
     let all_rows = || state.outbox.prefix(&key::prefix(&[namespace]));
@@ -29,8 +38,8 @@ pub(crate) fn update(state: &mut State, namespace: &str, all: &[TimedRoute], tim
         let newest = reminded_at_us.entry((&row.receiver, row.group)).or_insert(0);
         *newest = row.delivered_at_us.max(*newest);
     }
-    let rows = all_rows().filter_map(|row| {
-        let every_us = interval_us(state, &repeating, row)?;
+    let rows = all_rows().filter(|row| needs_reminders(state, row)).filter_map(|row| {
+        let every_us = *intervals_us.get(&(row.episode.as_str(), row.receiver.as_str()))?;
         let of_group = reminded_at_us.get(&(&row.receiver, row.group)).copied().unwrap_or(0);
         let is_due = timers.has_passed(row.delivered_at_us.max(of_group), every_us);
         let is_wanted = !is_due || !ending::is_recovering(state, state.episodes.get(&row.episode)?);
@@ -67,23 +76,25 @@ fn send(state: &mut State, due: Vec<(String, String)>) {
     }
 }
 
-/// The shortest `repeatEvery` that applies to a notification. `None` if it needs no reminder now.
-fn interval_us(state: &State, repeating: &[&TimedRoute], row: &OutboxRecord) -> Option<u64> {
-    if row.resolved || row.delivered_revision != row.revision {
+/// The earliest time of the reminder that follows a delivery.
+pub(super) fn next_us(state: &State, row: &OutboxRecord, episode: &EpisodeRecord) -> Option<i64> {
+    if !state.index.routes.has(&row.namespace, Trait::Reminders) || !needs_reminders(state, row) {
         return None;
     }
-    let episode = state.episodes.get(&row.episode)?;
-    let audience = routes::audience(state, &row.namespace, &row.receiver)?;
-    if episode.held
-        || episode.is_over()
-        || episode.acknowledgement.is_some()
-        || audience == Audience::Alertmanager
-    {
-        return None;
-    }
-    let own = repeating.iter().filter(|route| {
-        routes::follows(episode, route)
-            && routes::receivers(&route.spec).any(|name| *name == row.receiver)
-    });
-    own.map(|route| route.spec.repeat_every_us).min()
+    let own = routes::of_episode(state, episode).into_iter().map(|(_, route)| route);
+    let own = own.filter(|route| routes::receivers(route).any(|name| *name == row.receiver));
+    let every_us = own.map(|route| route.repeat_every_us).filter(|us| *us != 0).min()?;
+    Some(row.delivered_at_us.saturating_add_unsigned(every_us))
+}
+
+/// Whether the receiver has an alert that is still to be handled.
+fn needs_reminders(state: &State, row: &OutboxRecord) -> bool {
+    let is_open = |episode: &EpisodeRecord| {
+        !episode.held && !episode.is_over() && episode.acknowledgement.is_none()
+    };
+    !row.resolved
+        && row.delivered_revision == row.revision
+        && state.episodes.get(&row.episode).is_some_and(is_open)
+        && routes::audience(state, &row.namespace, &row.receiver)
+            .is_some_and(|audience| audience != Audience::Alertmanager)
 }

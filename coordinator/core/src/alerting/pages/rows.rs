@@ -1,12 +1,14 @@
 //! Keeps one row in the outbox for each episode and recipient, and its stage in step with the
 //! episode.
 
+use std::cell::OnceCell;
 use std::collections::BTreeSet;
 
 use probity_proto::key;
 use probity_proto::v1::*;
 
 use crate::alerting::alerts::failure::HasFailure;
+use crate::alerting::alerts::scope::Scope;
 use crate::alerting::conditions::rehearsals;
 use crate::alerting::muting::{holds, hours};
 use crate::alerting::outages::ending;
@@ -15,7 +17,7 @@ use crate::alerting::outbox::stage::Stage;
 use crate::alerting::recipients::routes::{self, Audience, Recipient};
 use crate::alerting::recipients::{self};
 use crate::state::State;
-use crate::table::{Key, Record, pair_key};
+use crate::table::{Key, Record, pair_key, pair_prefix};
 
 /// Returns the notifications that the recipients of an episode lack.
 fn missing_rows(state: &State, episode: &EpisodeRecord) -> Vec<OutboxRecord> {
@@ -41,18 +43,17 @@ pub(crate) fn foresee(state: &State, episode: &EpisodeRecord) -> Vec<(String, u6
     let new =
         EpisodeRecord { id: String::new(), resolved_at_us: 0, over_at_us: 0, ..episode.clone() };
     let with_wait = |row: OutboxRecord| {
-        let route = routes::of_namespace(state, &row.namespace).find(|(r, _)| r.name == row.route);
-        (row.receiver, route.map_or(0, |(_, route)| route.group_wait_us))
+        let route = routes::find(state, &row.namespace, &row.route);
+        (row.receiver, route.map_or(0, |route| route.group_wait_us))
     };
     missing_rows(state, &new).into_iter().map(with_wait).collect()
 }
 
-/// Adds the rows that the firing alerts of a namespace lack, and takes back the unsent ones of
+/// Adds the rows that the firing alerts of a scope lack, and takes back the unsent ones of
 /// routes that have closed.
-pub(crate) fn address(state: &mut State, namespace: &str) {
+pub(crate) fn address(state: &mut State, scope: &Scope) {
     let (mut closed, mut missing) = (Vec::new(), Vec::new());
-    let episodes = state.episodes.prefix(&key::prefix(&[namespace]));
-    for episode in episodes.filter(|episode| episode.resolved_at_us == 0) {
+    for episode in scope.episodes(state).filter(|episode| episode.resolved_at_us == 0) {
         let waiting = hours::waiting(state, episode).into_keys();
         closed.extend(waiting.map(|name| pair_key(&episode.id, name)));
         missing.extend(missing_rows(state, episode));
@@ -78,16 +79,23 @@ enum Next {
     EndUnsent,
 }
 
-/// Holds back, releases and ends the rows of a namespace.
-pub(crate) fn follow_episodes(state: &mut State, namespace: &str) {
-    let rows = || state.outbox.prefix(&key::prefix(&[namespace]));
+/// The pages that their receivers have, or will get with an outage that goes on.
+fn shown_pages<'a>(state: &'a State, namespace: &str) -> Pages<'a> {
     let is_shown = |row: &&OutboxRecord| {
         row.group != 0
             && (row.delivered_revision != 0
                 || state.episodes.get(&row.episode).is_some_and(|episode| !episode.is_over()))
     };
-    let shown: Pages<'_> = rows().filter(is_shown).map(|row| (&row.receiver, row.group)).collect();
-    let open = rows().filter(|row| !Stage::of(row).has_ended());
+    let rows = state.outbox.prefix(&key::prefix(&[namespace]));
+    rows.filter(is_shown).map(|row| (&row.receiver, row.group)).collect()
+}
+
+/// Holds back, releases and ends the rows of a scope.
+pub(crate) fn follow_episodes(state: &mut State, scope: &Scope) {
+    // Only a pager that cannot be reached needs this.
+    let shown = OnceCell::new();
+    let rows = scope.episodes(state).flat_map(|e| state.outbox.prefix(&pair_prefix(&e.id)));
+    let open = rows.filter(|row| !Stage::of(row).has_ended());
     let steps: Vec<(Key, Next)> =
         open.filter_map(|row| Some((row.key(), next(state, row, &shown)?))).collect();
     for (key, next) in steps {
@@ -107,8 +115,7 @@ pub(crate) fn follow_episodes(state: &mut State, namespace: &str) {
     }
 }
 
-/// `shown` are the pages that their receivers have, or will get with an outage that goes on.
-fn next(state: &State, row: &OutboxRecord, shown: &Pages<'_>) -> Option<Next> {
+fn next<'a>(state: &'a State, row: &'a OutboxRecord, shown: &OnceCell<Pages<'a>>) -> Option<Next> {
     let episode = state.episodes.get(&row.episode)?;
     let audience = routes::audience(state, &row.namespace, &row.receiver);
     let is_for_people = matches!(audience, Some(Audience::Pager | Audience::Readers));
@@ -127,9 +134,10 @@ fn next(state: &State, row: &OutboxRecord, shown: &Pages<'_>) -> Option<Next> {
         && row.offered
         && !row.given_up
         && holds::of_episode(state, episode).is_empty();
+    let shown = || shown.get_or_init(|| shown_pages(state, &row.namespace));
     Some(match is_unnotified {
         true if episode.awaits_outage_end() => Next::Hold,
-        true if shown.contains(&(&row.receiver, row.group)) => Next::EndUnsent,
+        true if shown().contains(&(&row.receiver, row.group)) => Next::EndUnsent,
         true => Next::EndAfterFiring,
         false => Next::End,
     })

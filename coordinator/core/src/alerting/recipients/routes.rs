@@ -1,6 +1,6 @@
 //! Finds the routes of a namespace, and what their receivers can do.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 pub(crate) use probity_proto::receiver_kind::Audience;
 use probity_proto::v1::resource::Spec;
@@ -10,8 +10,10 @@ use probity_proto::{ResourceKind, key};
 use crate::alerting::alerts::labels::{self, Labels};
 use crate::alerting::{AlertSource, HasSource};
 use crate::state::resource_change::After;
+use crate::state::route_index::Trait;
+pub use crate::state::route_index::receivers;
 use crate::state::{State, resource_key};
-use crate::table::Record;
+use crate::table::{Key, Record};
 
 /// In `groupBy`, this name stands for the number of an alert's incident.
 pub const BY_INCIDENT: &str = "incident";
@@ -40,14 +42,29 @@ pub(crate) fn matching<'a>(
     namespace: &str,
     labels: &Labels,
 ) -> Vec<(&'a Resource, &'a RouteSpec)> {
-    let all = after.with_prefix(&key::prefix(&[ResourceKind::Route.name(), namespace]));
-    let found = all.filter_map(|resource| match &resource.spec {
-        Some(Spec::Route(route)) if matches(route, labels) => Some((resource, route)),
-        _ => None,
-    });
-    let mut found: Vec<_> = found.collect();
-    found.sort_by_key(|(resource, _)| resource.key());
+    sorted(after.routes(namespace, |index| index.matching(namespace, labels)))
+}
+
+/// These routes with their settings, each once, sorted by name.
+fn sorted<'a>(routes: impl Iterator<Item = &'a Resource>) -> Vec<(&'a Resource, &'a RouteSpec)> {
+    let mut found = Vec::from_iter(routes.filter_map(with_spec));
+    found.sort_unstable_by(|(a, _), (b, _)| a.name.cmp(&b.name));
+    found.dedup_by(|(a, _), (b, _)| a.name == b.name);
     found
+}
+
+fn with_spec(resource: &Resource) -> Option<(&Resource, &RouteSpec)> {
+    let Some(Spec::Route(route)) = &resource.spec else { return None };
+    Some((resource, route))
+}
+
+fn stored<'a>(state: &'a State, namespace: &str, name: &str) -> Option<&'a Resource> {
+    state.resources.get(&resource_key(ResourceKind::Route.name(), namespace, name))
+}
+
+/// The settings of a stored route.
+pub(crate) fn find<'a>(state: &'a State, namespace: &str, name: &str) -> Option<&'a RouteSpec> {
+    Some(with_spec(stored(state, namespace, name)?)?.1)
 }
 
 /// Like [`matching`], for the stored routes.
@@ -56,7 +73,20 @@ pub(crate) fn matching_now<'a>(
     namespace: &str,
     labels: &Labels,
 ) -> Vec<(&'a Resource, &'a RouteSpec)> {
-    of_namespace(state, namespace).filter(|(_, route)| matches(route, labels)).collect()
+    let names = state.index.routes.matching(namespace, labels).into_iter();
+    sorted(names.filter_map(|name| stored(state, namespace, name)))
+}
+
+/// Like [`matching_now`], for the alerts of all targets of a probe: adds the routes that match the
+/// label `target`, whatever else they match.
+pub(crate) fn of_any_target<'a>(
+    state: &'a State,
+    namespace: &str,
+    labels: &Labels,
+) -> Vec<(&'a Resource, &'a RouteSpec)> {
+    let index = &state.index.routes;
+    let names = index.with(namespace, Trait::Target).chain(index.matching(namespace, labels));
+    sorted(names.filter_map(|name| stored(state, namespace, name)))
 }
 
 /// The receivers that these routes name.
@@ -85,19 +115,22 @@ pub(crate) fn signature(state: &State, namespace: &str, labels: &Labels) -> Vec<
     matching_now(state, namespace, labels).into_iter().map(of_route).collect()
 }
 
-/// Whether the reminders and the escalation of a route apply to an episode.
-pub(crate) fn follows(episode: &EpisodeRecord, route: &TimedRoute) -> bool {
-    applies(episode, &route.name, &route.spec) && !route.resting.contains(&episode.number)
-}
-
-/// Whether a route matches an episode, or the alerts that the episode stands for.
-pub(crate) fn applies(episode: &EpisodeRecord, name: &String, route: &RouteSpec) -> bool {
+/// The routes that match an episode, or the alerts that the episode stands for.
+pub(crate) fn of_episode<'a>(
+    state: &'a State,
+    episode: &EpisodeRecord,
+) -> Vec<(&'a Resource, &'a RouteSpec)> {
     // An escalation could send the alert about a receiver to that receiver.
     if failing_receiver(episode).is_some() {
-        return false;
+        return Vec::new();
     }
-    episode.inheritance.as_ref().is_some_and(|inherited| inherited.routes.contains(name))
-        || only_receiver(episode).is_none() && matches(route, &episode.labels)
+    let namespace = &episode.namespace;
+    let own = match only_receiver(episode) {
+        Some(_) => Vec::new(),
+        None => state.index.routes.matching(namespace, &episode.labels),
+    };
+    let inherited = episode.inheritance.iter().flat_map(|inherited| &inherited.routes);
+    sorted(inherited.chain(own).filter_map(|name| stored(state, namespace, name)))
 }
 
 /// The receiver of an episode that is meant for that one alone, whatever its labels are.
@@ -122,43 +155,45 @@ pub(crate) fn other_receivers<'a>(
     named.filter(move |name| name.as_str() != except && audience(state, namespace, name).is_some())
 }
 
-/// All receivers that a route names, including those of its escalation.
-pub fn receivers(route: &RouteSpec) -> impl Iterator<Item = &String> {
-    route.receivers.iter().chain(route.escalate.iter().flat_map(|step| &step.receivers))
-}
-
 /// The routes of a namespace, sorted by name.
 pub(crate) fn of_namespace<'a>(
     state: &'a State,
     namespace: &str,
 ) -> impl Iterator<Item = (&'a Resource, &'a RouteSpec)> + use<'a> {
     let resources = state.resources.prefix(&key::prefix(&[ResourceKind::Route.name(), namespace]));
-    resources.filter_map(|resource| match &resource.spec {
-        Some(Spec::Route(route)) => Some((resource, route)),
-        _ => None,
-    })
+    resources.filter_map(with_spec)
 }
 
-/// A copy of a route that groups, reminds or escalates.
+/// A copy of a route that reminds or escalates.
 pub(crate) struct TimedRoute {
     pub(crate) name: String,
     pub(crate) created_at_us: i64,
     pub(crate) spec: RouteSpec,
-    /// The numbers of the episodes that the route leaves alone, because it is closed.
-    pub(crate) resting: BTreeSet<u64>,
+    /// The ids of the episodes to which its reminders and its escalation apply, in order.
+    pub(crate) episodes: Vec<Key>,
 }
 
+/// The routes that remind of an episode of the namespace, or escalate one, sorted by name.
 pub(crate) fn with_timers(state: &State, namespace: &str) -> Vec<TimedRoute> {
-    let timed = of_namespace(state, namespace).filter(|(_, route)| {
-        !route.group_by.is_empty() || route.repeat_every_us != 0 || !route.escalate.is_empty()
-    });
-    let copy = |(resource, spec): (&Resource, &RouteSpec)| TimedRoute {
-        name: resource.name.clone(),
-        created_at_us: resource.created_at_us,
-        spec: spec.clone(),
-        resting: BTreeSet::new(),
-    };
-    timed.map(copy).collect()
+    let has = |one| state.index.routes.has(namespace, one);
+    if !has(Trait::Reminders) && !has(Trait::Escalation) {
+        return Vec::new();
+    }
+    let mut found: BTreeMap<&str, TimedRoute> = BTreeMap::new();
+    for episode in state.episodes.prefix(&key::prefix(&[namespace])) {
+        let mut own = of_episode(state, episode);
+        own.retain(|(_, spec)| spec.repeat_every_us != 0 || !spec.escalate.is_empty());
+        for (resource, spec) in own {
+            let route = found.entry(&resource.name).or_insert_with(|| TimedRoute {
+                name: resource.name.clone(),
+                created_at_us: resource.created_at_us,
+                spec: spec.clone(),
+                episodes: Vec::new(),
+            });
+            route.episodes.push(episode.key());
+        }
+    }
+    found.into_values().collect()
 }
 
 /// The audience of a receiver. `None` if the receiver does not exist.

@@ -84,7 +84,7 @@ impl UrgentReceivers {
     }
 
     fn add_alert(&mut self, state: &State, namespace: &str, labels: &Labels) {
-        for (_, route) in routes::of_namespace(state, namespace) {
+        for (_, route) in routes::of_any_target(state, namespace, labels) {
             // The labels stand for all targets of a probe.
             let mut labels = labels.clone();
             labels

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use probity_proto::key;
 use probity_proto::v1::alert_evidence::Problem;
 use probity_proto::v1::*;
 
 use super::problem;
 use crate::alerting::alerts::failure::HasFailure;
+use crate::alerting::outages::ending;
 use crate::alerting::outages::outage::{self, Outage, Status};
 use crate::state::State;
 
@@ -27,12 +27,16 @@ pub(super) fn is_failing(episode: &EpisodeRecord, outage: &Outage) -> bool {
 /// of a chat would say that all is well.
 pub fn still_failing(state: &State, episode: &EpisodeRecord) -> Option<String> {
     const NAMED_MAX: usize = 5;
-    let others = state.episodes.prefix(&key::prefix(&[&episode.namespace])).filter(|other| {
-        other.incident == episode.incident
-            && other.incident != 0
-            && other.is_ongoing()
-            && outage::of(state, other).is_some_and(|outage| is_failing(other, &outage))
-    });
+    /// In a storm, this many episodes are examined. Those that recover come last.
+    const EXAMINED_MAX: usize = 200;
+    let ids = state.index.episodes.of_incident(episode.incident);
+    let mut open = Vec::from_iter(ids.filter_map(|id| state.episodes.get(id)));
+    open.retain(|other| other.namespace == episode.namespace && other.is_ongoing());
+    let is_recovering = |other: &&&EpisodeRecord| ending::is_recovering(state, other);
+    let failing = open.iter().filter(|other| !is_recovering(other));
+    let examined = failing.chain(open.iter().filter(is_recovering)).take(EXAMINED_MAX).copied();
+    let others = examined
+        .filter(|other| outage::of(state, other).is_some_and(|outage| is_failing(other, &outage)));
     let name = |other: &EpisodeRecord| {
         let found = other.evidence.as_ref().and_then(|evidence| evidence.problem.as_ref());
         let how = if matches!(found, Some(Problem::Slow(_))) { " (slow)" } else { "" };

@@ -10,6 +10,7 @@ mod context;
 pub mod copies;
 mod doubt;
 mod down;
+pub mod extent;
 mod fact;
 mod finding;
 mod group;
@@ -62,6 +63,8 @@ pub struct Words {
     pub heading: String,
     /// For a resolve: what still fails in the same incident. It leads the title of a message.
     pub still_failing: Option<String>,
+    /// For a message to people: all that its page is about.
+    pub extent: extent::Extent,
     /// For a resolved alert: the zones that have not recovered.
     pub unrecovered_zones: Option<String>,
     /// The lines of the description.

@@ -4,23 +4,22 @@
 use std::collections::BTreeSet;
 
 use probity_proto::v1::*;
-use probity_proto::zone;
+use probity_proto::{key, zone};
 
 use super::fact::{Fact, FactKind};
 use super::zones;
-use crate::alerting::HasSource;
 use crate::alerting::alerts::failure::{HasFailure, TOGETHER_US};
 use crate::alerting::outages::subjects;
+use crate::alerting::{AlertSource, HasSource};
 use crate::checks::{self, assign};
+use crate::slo;
 use crate::state::State;
 use crate::state::hosts::is_one_host;
 use crate::table::{pair_key, pair_prefix};
 
 /// With fewer targets, a common failure says little.
 const TARGETS_MIN: usize = 3;
-/// One host runs no more checks than this.
-const EXAMINED_MAX: usize = 10_000;
-/// Each alert of a failing zone examines this many of the zone's checks.
+/// Each alert examines this many checks of its host or zone.
 const SAMPLED_MAX: usize = 100;
 
 /// Whether a check got no answer at all.
@@ -39,13 +38,16 @@ pub(super) fn hint(state: &State, episode: &EpisodeRecord) -> Option<Fact> {
     if !is_one_host(state) {
         return zone_hint(state, episode);
     }
-    let probed = state.checks.iter().filter(|check| checks::push_spec(check).is_none());
-    let (failing, others): (Vec<_>, Vec<_>) = probed.take(EXAMINED_MAX).partition(|check| {
+    let (failing, others): (Vec<_>, Vec<_>) = sample(state).partition(|check| {
         check.verdict() == Verdict::Down
             && (check.failing_since_us - episode.onset()).abs() <= TOGETHER_US
             && is_unanswered(state, check)
     });
-    line(failing.len(), others.len(), "be")
+    line(state, failing.len(), others.len(), "be")
+}
+
+fn sample(state: &State) -> impl Iterator<Item = &CheckRecord> {
+    state.checks.sample(SAMPLED_MAX).filter(|check| checks::push_spec(check).is_none())
 }
 
 /// A line for the alert about one zone, if most targets have stopped responding there.
@@ -68,18 +70,21 @@ fn zone_hint(state: &State, episode: &EpisodeRecord) -> Option<Fact> {
 }
 
 /// The same line for a failure that is over, because a receiver behind the uplink gets its message
-/// only then. This reads all episodes, so lists leave it out.
+/// only then.
 pub fn past_uplink_hint(state: &State, episode: &EpisodeRecord) -> Option<Fact> {
     if unanswered_target(episode).is_none() || !is_one_host(state) {
         return None;
     }
-    let probed = state.checks.iter().filter(|check| checks::push_spec(check).is_none());
-    let together = state
-        .episodes
-        .iter()
-        .filter(|other| (other.onset() - episode.onset()).abs() <= TOGETHER_US);
+    let episodes = sample(state).flat_map(|check| {
+        let CheckRecord { namespace, probe, target_key, .. } = check;
+        let own = AlertSource::Probe { probe, target: target_key }.to_string();
+        let slos = slo::of_probe(state, namespace, probe).map(|(slo, _)| slo.name.clone());
+        let sources = slos.chain([own]);
+        sources.flat_map(move |source| state.episodes.prefix(&key::prefix(&[namespace, &source])))
+    });
+    let together = episodes.filter(|other| (other.onset() - episode.onset()).abs() <= TOGETHER_US);
     let failed = BTreeSet::from_iter(together.filter_map(unanswered_target)).len();
-    line(failed, probed.take(EXAMINED_MAX).count().saturating_sub(failed), "have been")
+    line(state, failed, sample(state).count().saturating_sub(failed), "have been")
 }
 
 fn unanswered_target(episode: &EpisodeRecord) -> Option<&str> {
@@ -87,11 +92,11 @@ fn unanswered_target(episode: &EpisodeRecord) -> Option<&str> {
     observed.reasons().next()?.is_no_response().then_some(&observed.target)
 }
 
-fn line(failing: usize, others: usize, verb: &str) -> Option<Fact> {
+fn line(state: &State, failing: usize, others: usize, verb: &str) -> Option<Fact> {
     if failing < TARGETS_MIN || failing < others {
         return None;
     }
-    let which = if others == 0 { "all" } else { "most" };
+    let which = if others == 0 && state.checks.len() <= SAMPLED_MAX { "all" } else { "most" };
     let text =
         format!("{which} targets stopped responding together, so it may {verb} Probity's uplink");
     Some(FactKind::Meanwhile.with(text))

@@ -39,7 +39,7 @@ fn a_change_is_reviewed_in_pieces() {
     let all: String = (0..30).map(receiver).collect();
     let mut state = State::new();
     for p in parsed(&format!("{all}{}", route("r7"))).resources {
-        state.resources.put(p.resource);
+        state.put_resource(p.resource);
     }
     let apply = |text: &str, prune: bool| {
         let asked = ApplyRequest {
@@ -97,7 +97,7 @@ fn diff_ignores_the_form_in_which_the_first_release_stored_a_resource() {
     spec.steps[0].undo = 2;
     assert!(probity_scenario::validate(spec).is_empty(), "the stored scenario can run");
     let mut state = State::new();
-    state.resources.put(stored);
+    state.put_resource(stored);
     let diff = |max_duration: &str| {
         let asked = ApplyRequest { dry_run: true, diff: true, ..ApplyRequest::default() };
         let files = parsed(&scenario(max_duration));
@@ -128,7 +128,7 @@ fn target_that_can_never_work_is_refused_unless_its_probe_is_stored_unchanged() 
         (proposed, reply)
     };
     let mut stored = State::new();
-    stored.resources.put(parsed(&probe("30s")).resources.remove(0).resource);
+    stored.put_resource(parsed(&probe("30s")).resources.remove(0).resource);
 
     for (state, interval) in [(&State::new(), "30s"), (&stored, "20s")] {
         let (proposed, reply) = apply(state, &probe(interval));
@@ -146,7 +146,7 @@ fn unknown_alert_is_refused_unless_its_scenario_is_stored_unchanged() {
         + "  abortIf: [{alert: web/dwn}]\n---\napiVersion: probity/v1\nkind: Probe\nmetadata: \
            {name: web, namespace: shop}\nspec: {target: 'http://a/', alerts: [{downFor: 1m}]}";
     let mut stored = State::new();
-    stored.resources.put(parsed(&text).resources.remove(0).resource);
+    stored.put_resource(parsed(&text).resources.remove(0).resource);
     let apply = |state: &State| {
         let begun = Review::of_apply(parsed(&text), ApplyRequest::default(), &Admitted::local());
         review(state, begun.expect("it has its bounds")).2
@@ -226,7 +226,7 @@ fn deleted_route_causes_a_warning_only_about_probes_that_stay() {
     ] {
         let text =
             format!("apiVersion: probity/v1\nkind: {kind}\nmetadata: {{name: x}}\nspec: {spec}");
-        state.resources.put(parsed(&text).resources.remove(0).resource);
+        state.put_resource(parsed(&text).resources.remove(0).resource);
         keys.push(ResourceKey { kind: kind.into(), namespace: "default".into(), name: "x".into() });
     }
 
@@ -249,7 +249,7 @@ fn policy_that_never_alerts_applies_only_if_it_is_stored() {
         format!("{:?}", review(state, begun.expect("it has its bounds")).2.problems)
     };
     let mut stored = State::new();
-    stored.resources.put(parsed(policy).resources.remove(0).resource);
+    stored.put_resource(parsed(policy).resources.remove(0).resource);
 
     assert!(problems(&State::new(), policy).contains("never alerts"));
     assert_eq!(problems(&stored, policy), "[]");

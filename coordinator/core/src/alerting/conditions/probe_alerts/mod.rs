@@ -34,7 +34,7 @@ use crate::state::{State, resource_key};
 
 use evidence::{BUCKETS, bucket_width_us, runs_of};
 pub use rules::predicted_us;
-pub(crate) use rules::{down_alerts, labels_if_due};
+pub(crate) use rules::{down_alerts, due_with_labels};
 
 /// Maximum number of checks that one command evaluates. If a whole site fails, thousands can be due
 /// at the same moment.

@@ -335,26 +335,22 @@ pub(super) fn drop_orphans(state: &mut State, check: &str, rules: &[ProbeAlert])
     orphans.iter().for_each(|key| end(state, key, Ending::Deleted));
 }
 
-/// The labels that a pending `downFor` alert will have, if it is due by `until_us`.
-pub(crate) fn labels_if_due(
+/// When a pending `downFor` alert is due, and the labels that it will have.
+pub(crate) fn due_with_labels(
     state: &State,
     alert: &AlertRecord,
-    until_us: i64,
-) -> Option<BTreeMap<String, String>> {
+) -> Option<(i64, BTreeMap<String, String>)> {
     let AlertSource::Probe { probe, target } = alert.source() else { return None };
     let check = CheckName { namespace: &alert.namespace, probe, target }.to_string();
     let rule =
         rules_of(state, &check).iter().find(|rule| rule.name == regional::written(&alert.rule))?;
     let condition @ Condition::DownForUs(for_us) = rule.condition.as_ref()? else { return None };
-    if alert.failing_since_us.saturating_add_unsigned(*for_us) > until_us {
-        return None;
-    }
     let mut labels = labels_of(probe, target, alert, condition);
     let severity =
         if regional::is_name(&alert.rule) { &alert.severity_text } else { &rule.severity };
     episodes::add_labels(&mut labels, &alert.namespace, severity);
     labels::add_of_source(state, &mut labels, &alert.namespace, alert.source());
-    Some(labels)
+    Some((alert.failing_since_us.saturating_add_unsigned(*for_us), labels))
 }
 
 /// Predicts the time from the start of a full outage until a probe's alert fires. Returns `None` if

@@ -1,7 +1,6 @@
 //! Finds the periods of failure behind a burn alert, and whether the failures since some time would
 //! fire it alone.
 
-use probity_proto::key;
 use probity_proto::v1::*;
 
 use crate::alerting::alerts::failure::HasFailure;
@@ -118,9 +117,8 @@ pub(super) fn explaining(
     spec: &SloSpec,
     bad: u64,
 ) -> Option<BadRuns> {
-    let episodes = state.episodes.prefix(&key::prefix(&[&ledger.namespace]));
-    let own = episodes
-        .filter(|e| e.outage.is_some() && definitions::probe_of(state, e) == Some(&spec.probe));
+    let episodes = definitions::episodes_of_probe(state, &ledger.namespace, &spec.probe);
+    let own = episodes.filter(|episode| episode.outage.is_some());
     let (past, open): (Vec<_>, Vec<_>) = own.partition(|episode| episode.is_over());
     let ends =
         past.iter().filter_map(|e| e.outage).map(|runs| runs.last_us + runs.interval_us as i64);
@@ -174,7 +172,7 @@ pub(super) fn follow(state: &mut State, alert: &AlertRecord, spec: &SloSpec, rul
         return;
     }
     if episode.held_by_maintenance {
-        state.current.recheck_holds(&[&alert.namespace, &alert.slo]);
+        state.current.recheck_source(&alert.namespace, &alert.slo);
     }
     observations::update_periods(state, &alert.episode, found);
 }
