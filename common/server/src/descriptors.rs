@@ -16,13 +16,9 @@ const UNKNOWN_LIMIT: u64 = 1_024;
 const LOW_LIMIT: u64 = 16_384;
 
 /// A coordinator reserves this many eighths of its file descriptors (at most `RESERVED_MAX`) for
-/// its own work, such as notifications. With the usual 1,024 descriptors, it reserves 384. That is
-/// enough for the maximum of 128 notifications at once. Each notification needs two descriptors:
-/// one for the connection and one for the DNS lookup.
+/// its own work, such as notifications. With the usual 1,024 descriptors, it reserves 384.
 const RESERVED_EIGHTHS: u64 = 3;
 /// The maximum number of file descriptors that a coordinator reserves for its own work.
-/// Notifications can need many of them. A coordinator delivers up to 128 notifications at once, and
-/// each delivery uses one connection for each replica of its receiver.
 const RESERVED_MAX: u64 = 2_048;
 /// Limit for the connections of a coordinator. It has room for 8,192 probers, plus 1,024
 /// connections of users, members and outsiders.
@@ -50,6 +46,13 @@ const MEMBERS_MAX: usize = 64;
 /// The lower bound for the number of connections that a server accepts. It applies even if the
 /// limit of open files is very low.
 const CONNECTIONS_MIN: u64 = 16;
+
+/// How many notifications a coordinator sends at once: a third of its reserve, because each needs
+/// descriptors for a DNS lookup, and for a connection to each replica of its receiver.
+pub fn notifications_max() -> usize {
+    let reserve = (limit() / 8 * RESERVED_EIGHTHS).min(RESERVED_MAX);
+    (reserve / 3).clamp(128, 512) as usize
+}
 
 /// How many connections a server accepts at once. The limits depend on the client's credential.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

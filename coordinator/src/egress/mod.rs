@@ -171,7 +171,7 @@ impl Resolve for Egress {
 /// trust the same certificate authorities.
 const CLIENTS_MAX: usize = 64;
 
-/// The clients of discovery, by their TLS settings. A client is built once, even if many requests
+/// HTTP clients by their TLS settings. A client is built once, even if many requests
 /// need it at the same time.
 #[derive(Default)]
 pub(crate) struct Clients(Mutex<HashMap<String, Arc<OnceCell<reqwest::Client>>>>);

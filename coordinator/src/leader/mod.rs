@@ -27,7 +27,7 @@ use tokio_util::sync::CancellationToken;
 use traces::GameDayTraces;
 
 use crate::fleet::SILENT;
-use crate::notify::notifier::Notifier;
+use crate::notify::notifier::{Notifier, Rounds};
 
 /// The leader's main loop runs whenever the state changes. If nothing changes, the loop runs anyway
 /// after this time.
@@ -68,6 +68,7 @@ pub(crate) async fn run(
     let mut changed = node.changed();
     let mut leadership = node.leadership();
     let mut fleet = FleetDuties::default();
+    let mut rounds = Rounds::default();
     let mut fleet_seen_at: Option<Instant> = None;
     loop {
         let rested_at = tokio::time::Instant::now() + REST;
@@ -83,6 +84,7 @@ pub(crate) async fn run(
         effects.signs.on_round();
         if !node.leadership.borrow().leading {
             fleet.is_idle = false;
+            rounds = Rounds::default();
             traces.on_not_leading();
             continue;
         }
@@ -90,7 +92,7 @@ pub(crate) async fn run(
             fleet.report_changes(&node).await;
             fleet_seen_at = Some(Instant::now());
         }
-        effects.deliver_due(&node).await;
+        effects.deliver_due(&node, &mut rounds).await;
         traces.export_ended(&node).await;
     }
     effects.finish().await;

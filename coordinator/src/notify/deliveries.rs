@@ -2,22 +2,26 @@
 //! receivers that need a break.
 
 use std::collections::{HashMap, HashSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use probity_proto::v1::OutboxRecord;
+use probity_server::descriptors;
 
 use super::queue::alert_of;
 
-/// Maximum number of concurrent messages.
-const DELIVERIES_MAX: usize = 128;
-/// Maximum number of concurrent messages in one namespace, so that many hanging receivers there do
-/// not delay other namespaces.
-const NAMESPACE_MAX: usize = 32;
-/// Maximum number of concurrent messages to one receiver. A receiver that already has a message in
-/// progress may fill only half of the two limits above. The other half is for the first message of
-/// other receivers, so that a storm or a hanging receiver does not delay them.
-const RECEIVER_MAX: usize = 12;
+/// Maximum number of concurrent messages to one receiver.
+const RECEIVER_MAX: usize = 32;
+/// A receiver begins another message only if this many slots are free for each that it has. So
+/// receivers that are slow or hang always leave most slots to the others.
+const FREE_PER_MESSAGE: usize = 8;
+
+/// The number of slots for concurrent messages, in all and in one namespace. The hanging receivers
+/// of one namespace must not delay other namespaces.
+fn slots() -> (usize, usize) {
+    static ALL: LazyLock<usize> = LazyLock::new(descriptors::notifications_max);
+    (*ALL, *ALL / 4 * 3)
+}
 
 /// A receiver, by its namespace and its name.
 type ReceiverName = (String, String);
@@ -38,6 +42,18 @@ struct Deliveries {
     gaps: HashMap<ReceiverName, Instant>,
 }
 
+impl Deliveries {
+    /// How many more messages a receiver may begin, if it needs no pause.
+    fn room(&self, receiver: &ReceiverName) -> usize {
+        let of_namespace = self.messages.iter().filter(|(namespace, _)| *namespace == receiver.0);
+        let own = of_namespace.clone().filter(|other| *other == receiver).count();
+        let (all_max, namespace_max) = slots();
+        let free = (all_max - self.messages.len()).min(namespace_max - of_namespace.count());
+        let may_begin = |more: &usize| FREE_PER_MESSAGE * (own + more) + more < free;
+        (0..RECEIVER_MAX - own).take_while(may_begin).count()
+    }
+}
+
 /// The deliveries in progress.
 #[derive(Debug, Clone, Default)]
 pub(super) struct DeliveriesInProgress(Arc<Mutex<Deliveries>>);
@@ -51,6 +67,11 @@ impl DeliveriesInProgress {
     pub(super) fn has(&self, row: &OutboxRecord) -> bool {
         let all = self.lock();
         subjects(row).any(|subject| all.alerts.contains(&subject))
+    }
+
+    /// How many messages a receiver may begin now.
+    pub(super) fn room(&self, receiver: &ReceiverName) -> usize {
+        if self.pause_left(receiver).is_zero() { self.lock().room(receiver) } else { 0 }
     }
 
     /// Registers one message about `rows`, which have the same receiver. Fails if a limit is
@@ -79,12 +100,7 @@ impl DeliveriesInProgress {
         let now = Instant::now();
         all.pauses.retain(|_, until| *until > now);
         all.gaps.retain(|_, until| *until > now);
-        let of_namespace = all.messages.iter().filter(|(namespace, _)| *namespace == receiver.0);
-        let of_receiver = of_namespace.clone().filter(|other| **other == receiver).count();
-        let share = if of_receiver == 0 { 1 } else { 2 };
-        if all.messages.len() >= DELIVERIES_MAX / share
-            || of_namespace.count() >= NAMESPACE_MAX / share
-            || of_receiver >= RECEIVER_MAX
+        if all.room(&receiver) == 0
             || all.pauses.contains_key(&receiver)
             || alerts.iter().any(|alert| all.alerts.contains(alert))
         {
@@ -94,7 +110,13 @@ impl DeliveriesInProgress {
         all.alerts.extend(alerts.iter().cloned());
         all.last_number += 1;
         let number = all.last_number;
-        Some(InProgress { all: self.clone(), number, receiver: Some(receiver), alerts })
+        Some(InProgress {
+            all: self.clone(),
+            number,
+            receiver: Some(receiver),
+            alerts,
+            is_in_storm: false,
+        })
     }
 
     /// Whether an attempt has outlasted all its time limits.
@@ -151,6 +173,8 @@ pub(super) struct InProgress {
     /// `None` once the receiver has answered.
     receiver: Option<ReceiverName>,
     alerts: Vec<(ReceiverName, String)>,
+    /// Whether the receiver has a long queue.
+    pub(super) is_in_storm: bool,
 }
 
 impl InProgress {
@@ -199,14 +223,15 @@ mod tests {
     #[test]
     fn receivers_that_hang_keep_no_other_waiting() {
         let deliveries = DeliveriesInProgress::default();
-        let hung: Vec<InProgress> = (0..100)
-            .filter_map(|n| deliveries.begin([&row("search", "blackhole", n, 1)]))
-            .collect();
-        assert_eq!(hung.len(), RECEIVER_MAX);
-        let more: Vec<InProgress> = (0..100)
-            .filter_map(|n| deliveries.begin([&row("search", &format!("hangs-{n}"), n, 1)]))
-            .collect();
-        assert_eq!(hung.len() + more.len(), NAMESPACE_MAX);
+        let fill = |name: &str| {
+            Vec::from_iter((0..100).filter_map(|n| deliveries.begin([&row("search", name, n, 1)])))
+        };
+        let lone = fill("blackhole").len();
+        let hung = ["blackhole", "slow", "limited"].map(fill);
+        assert!((8..=RECEIVER_MAX).contains(&lone), "{lone}");
+        assert!(fill("healthy").len() > lone / 2);
+        let more = Vec::from_iter((0..1_000).map(|n| fill(&format!("hangs-{n}"))));
+        assert_eq!(hung.iter().chain(&more).flatten().count(), slots().1);
         let page = deliveries.begin([&row("shop", "pager", 7, 1)]);
         assert!(page.is_some(), "another namespace has its own room");
         drop((hung, more));

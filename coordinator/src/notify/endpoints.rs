@@ -36,7 +36,7 @@ use super::receiver_clocks::ReceiverClocks;
 use super::receiver_secrets::Reader;
 use super::receivers::{Accepted, Address, Body, HttpAddress, Kind, Message, kind};
 use super::smtp::{MailServer, Proof};
-use crate::egress::{self, Egress, host_of};
+use crate::egress::{self, Clients, Egress, host_of};
 use crate::secrets::Secrets;
 
 /// Maximum number of unusable receivers that are reported per namespace. The whole list also has a
@@ -70,6 +70,8 @@ pub(crate) struct Endpoints {
     pub(crate) unreachable: watch::Sender<Unreachable>,
     tokens: Tokens,
     clocks: ReceiverClocks,
+    /// The clients of the storms that go through the host's own `egress`.
+    clients: Arc<Clients>,
 }
 
 /// Reads all receivers.
@@ -86,8 +88,8 @@ pub(super) async fn receivers(node: &Node) -> Result<Vec<(ReceiverName, Receiver
 impl Endpoints {
     pub(crate) fn new(secrets: Secrets, egress: Egress, data_dir: &Path) -> Endpoints {
         let tokens = Tokens::new(data_dir);
-        let (unreachable, clocks) = Default::default();
-        Endpoints { secrets, egress, unreachable, tokens, clocks }
+        let (unreachable, clocks, clients) = Default::default();
+        Endpoints { secrets, egress, unreachable, tokens, clocks, clients }
     }
 
     fn reader<'a>(
@@ -135,7 +137,16 @@ impl Endpoints {
         hidden: &Redactor,
     ) -> Result<Accepted, Failure> {
         let endpoints = self.resolve(namespace, receiver, hidden).await;
-        let endpoints = endpoints.map_err(Failure::not_taken)?;
+        let mut endpoints = endpoints.map_err(Failure::not_taken)?;
+        let proxy = |egress: &Egress| egress.proxy.as_ref().map(|p| Arc::as_ptr(p).addr());
+        for endpoint in &mut endpoints {
+            if let Endpoint::Http(http) = endpoint
+                && message.is_in_storm
+                && proxy(&http.egress) == proxy(&self.egress)
+            {
+                http.share_connections(namespace, &self.clients).await;
+            }
+        }
         self.send_to_each(endpoints, receiver, message, settled, hidden).await
     }
 

@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::failure::{Failure, Fate};
 use super::receivers::{Body, Message};
 use super::signature::SigningKeys;
-use crate::egress::{self, Egress, TlsTexts, cause, is_http, request_error};
+use crate::egress::{self, Clients, Egress, TlsTexts, cause, is_http, request_error};
 
 /// Maximum number of bytes of a receiver's answer that an error message quotes.
 const ANSWER_BYTES_MAX: usize = 512;
@@ -17,6 +17,10 @@ const ANSWER_BYTES_MAX: usize = 512;
 pub(super) const JSON_BYTES_MAX: usize = 1 << 20;
 /// Time limit for a request that reads the state of an alert from a receiver.
 const READ_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// How long an unused connection stays. Some servers close theirs after 2 s, and a request that meets
+/// that moment fails.
+const IDLE_TIME: Duration = Duration::from_secs(1);
 
 /// How a request proves that it may notify the receiver.
 #[derive(Hash)]
@@ -45,6 +49,8 @@ pub(crate) struct HttpEndpoint {
     pub(super) keys: SigningKeys,
     pub(crate) tls: TlsTexts,
     pub(crate) egress: Egress,
+    /// Without it, each request has its own connection.
+    pub(super) shared_client: Option<reqwest::Client>,
 }
 
 /// Parses a URL. The error does not contain the URL, which may be a secret.
@@ -65,8 +71,23 @@ impl HttpEndpoint {
         url: reqwest::Url,
     ) -> Result<reqwest::RequestBuilder, Error> {
         self.egress.check(&url).await?;
-        let client = self.egress.client(0, &self.tls)?.build().map_err(request_error)?;
+        let client = match &self.shared_client {
+            Some(client) => client.clone(),
+            None => self.egress.client(0, &self.tls)?.build().map_err(request_error)?,
+        };
         Ok(self.authorize(client.request(method, url).headers(self.headers.clone())))
+    }
+
+    /// Lets the requests share the connections of a namespace. All endpoints that share `clients`
+    /// must have the same proxy.
+    pub(super) async fn share_connections(&mut self, namespace: &str, clients: &Clients) {
+        let build = async {
+            let builder = self.egress.client(0, &self.tls)?.pool_max_idle_per_host(usize::MAX);
+            builder.pool_idle_timeout(IDLE_TIME).build().map_err(request_error)
+        };
+        let name = format!("{namespace}\0{}\0{}", self.tls.ca, self.tls.identity);
+        // The request reports an error in these settings.
+        self.shared_client = clients.get(&name, build).await.ok();
     }
 
     /// Adds the endpoint's credential to a request.

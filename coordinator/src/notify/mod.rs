@@ -2,11 +2,13 @@
 //! queues it, puts it into the receiver's format, and delivers it by HTTP or by mail.
 
 pub(crate) mod alertmanager_silences;
+mod backlog;
 mod budget;
 pub(crate) mod changed_secrets;
 mod deliveries;
 pub(crate) mod drill_notices;
 pub(crate) mod endpoints;
+mod extents;
 mod failure;
 pub(crate) mod fitness;
 pub(crate) mod heartbeat;
@@ -20,6 +22,7 @@ mod notification_trace;
 mod notifications;
 pub(crate) mod notifier;
 pub(crate) mod obstacles;
+mod outcomes;
 pub(crate) mod page_file;
 pub(crate) mod preview;
 mod private_file;

@@ -1,5 +1,7 @@
 //! Reads from the replicated state what is due, and everything that a message about it needs.
 
+use std::collections::BTreeSet;
+
 use probity_coordinator_api as api;
 use probity_core::alerting::outbox::deleted_receivers;
 use probity_core::alerting::{firings, outage, words};
@@ -10,9 +12,10 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use probity_proto::{ResourceKind, severity};
 
+use super::extents::Extents;
 use super::links::Links;
 use super::queue::{Batch, Due};
-use super::receivers::{Delivery, Notification, Part, kind};
+use super::receivers::{Delivery, Notification, Part, hide_credentials, kind};
 use crate::calendar::receivers::offsets;
 use crate::config::LinkConfig;
 
@@ -37,18 +40,22 @@ pub(super) fn destination<'a>(
     })
 }
 
+/// The probe or SLO of an alert. The alerts of all targets of a probe have the same source.
+pub(super) fn source(episode: &EpisodeRecord) -> String {
+    let probe = episode.labels.get("probe").filter(|_| !episode.labels.contains_key("slo"));
+    words::marked(episode, probe.unwrap_or(&episode.slo))
+}
+
 /// Describes a row for the queue of its receiver.
 pub(super) fn due(state: &State, row: &OutboxRecord) -> Option<Due> {
     let episode = state.episodes.get(&row.episode)?;
-    // The alerts of all targets of a probe have the same source.
-    let probe = episode.labels.get("probe").filter(|_| !episode.labels.contains_key("slo"));
     let outage = if row.resolved && row.group != 0 { outage::of(state, episode) } else { None };
     let leads_incident = !episode.is_consequence && episode.ending() != Ending::Replaced;
     let bonus_us = episode.outage.filter(|_| leads_incident).map_or(0, |runs| runs.interval_us);
     Some(Due {
         length_us: outage.map_or(0, |outage| outage.end_us.abs_diff(outage.start_us) + bonus_us),
         row: row.clone(),
-        source: words::marked(episode, probe.unwrap_or(&episode.slo)),
+        source: source(episode),
         number: episode.number,
         leads_incident,
         is_deleted: matches!(episode.ending(), Ending::Deleted | Ending::ZoneRemoved),
@@ -57,7 +64,12 @@ pub(super) fn due(state: &State, row: &OutboxRecord) -> Option<Due> {
 }
 
 /// Collects the alerts of one message. Leaves out the rows that have changed since they were read.
-pub(super) fn of_batch(state: &State, batch: Batch, links: &LinkConfig) -> Option<Notification> {
+pub(super) fn of_batch(
+    state: &State,
+    batch: Batch,
+    links: &LinkConfig,
+    extents: &Extents,
+) -> Option<Notification> {
     let part = |dues: Vec<Due>| {
         let name = dues.first()?.source.clone();
         let rows = dues.into_iter().map(|due| due.row);
@@ -70,7 +82,24 @@ pub(super) fn of_batch(state: &State, batch: Batch, links: &LinkConfig) -> Optio
         Some(Part { name, lead: delivery(state, row, episode, links)?, others: alerts.collect() })
     };
     let mut parts = batch.into_iter().filter_map(part);
-    Some(Notification { first: parts.next()?, more: parts.collect() })
+    let mut message = Notification { first: parts.next()?, more: parts.collect() };
+    add_incidents(state, &mut message, extents);
+    Some(message)
+}
+
+/// Adds what a message to people says about the other alerts of its incidents.
+fn add_incidents(state: &State, message: &mut Notification, extents: &Extents) {
+    let Delivery { row, episode, words, .. } = &mut message.first.lead;
+    if row.group != 0 && matches!(row.notice(), Notice::State | Notice::Reminder) {
+        words.extent = extents.of(state, row, episode);
+    }
+    let mut seen = BTreeSet::new();
+    let leads = std::iter::once(&message.first).chain(&message.more).map(|part| &part.lead);
+    let resolves = leads.filter(|lead| lead.row.resolved && lead.row.group != 0);
+    let mut firsts = resolves.filter(|lead| seen.insert(lead.episode.incident));
+    let mut names = firsts.find_map(|lead| words::still_failing(state, &lead.episode));
+    names.iter_mut().for_each(hide_credentials);
+    message.first.lead.words.still_failing = names;
 }
 
 /// The episodes that a message reports as firing.
@@ -112,9 +141,6 @@ fn delivery_to(
     }
     let episode = probity_coordinator_api::owner_texts::add(state, episode);
     let mut words = words::in_time_zone(state, &episode, LocalTime(&offsets(&spec.time_zone)));
-    if row.resolved && row.group != 0 {
-        words.still_failing = words::still_failing(state, &episode);
-    }
     if words.outage.is_some_and(|outage| outage.status != outage::Status::Failing)
         && let Some(hint) = words::past_uplink_hint(state, &episode)
         && let Some(description) = words.annotations.get_mut("description")

@@ -2,16 +2,15 @@
 //! can recognise a repeat, and a resolve is never lost (rule R4). The outcome of each attempt is
 //! committed to the replicated state.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use probity_coordinator_api as api;
-use probity_coordinator_node::{Live, Node};
+use probity_coordinator_node::{Live, Node, ProposeError};
 use probity_core::State;
-use probity_core::alerting::{outbox, senders};
+use probity_core::alerting::senders;
 use probity_otel::Otel;
-use probity_proto::v1::command::Op;
 use probity_proto::v1::*;
 use probity_rpc::redact::Redactor;
 use probity_rpc::tls::TlsFiles;
@@ -20,24 +19,37 @@ use tokio_util::task::TaskTracker;
 use tonic::Status;
 use tracing::{Instrument, Span};
 
+use super::backlog::{Backlog, Front};
 use super::budget::{Balance, Balances};
 use super::deliveries::{DeliveriesInProgress, InProgress, receiver_of};
 use super::endpoints::Endpoints;
+use super::extents::Extents;
 use super::failure::Failure;
 use super::fitness::{self, Signs};
 use super::notification_trace::Attempt;
-use super::queue::{self, Batch, Due};
+use super::outcomes::Outcomes;
+use super::queue::{self, Batch};
 use super::reachability::ReceiverName;
 use super::reached::{Progress, Reached};
-use super::receivers::{Accepted, Habits, Message, Notification, kind, message};
+use super::receivers::{Accepted, Message, Notification, kind, message};
 use super::slow_receivers::SlowReceivers;
 use super::{notifications, relay, retries};
 use crate::config::{CoordinatorConfig, LinkConfig};
 
-/// The due notifications of one receiver.
-struct Queue {
-    habits: Habits,
-    due: Vec<Due>,
+/// The whole outbox is read this often, so that no fault of the backlog can lose a notification.
+const READ_ALL_EVERY: Duration = Duration::from_secs(60);
+/// The messages of a longer queue share their connections.
+const STORM_ROWS: usize = 50;
+/// A queue for which the budget has no message is not read again for this long.
+const BUDGET_REST_US: i64 = 200_000;
+
+/// What the loop that starts messages keeps between its rounds.
+#[derive(Debug, Default)]
+pub(crate) struct Rounds {
+    term: u64,
+    backlog: Backlog,
+    /// When the backlog was last compared with the whole outbox. `None`: that is due.
+    read_at: Option<Instant>,
 }
 
 /// Delivers the notifications that are due.
@@ -52,6 +64,8 @@ pub(crate) struct Notifier {
     pub(super) slow: SlowReceivers,
     reached: Reached,
     balances: Balances,
+    outcomes: Outcomes,
+    extents: Extents,
     tasks: TaskTracker,
     otel: Otel,
 }
@@ -67,16 +81,21 @@ impl Notifier {
             slow: SlowReceivers::default(),
             reached: Reached::default(),
             balances: Balances::default(),
+            outcomes: Outcomes::default(),
+            extents: Extents::default(),
             tasks: TaskTracker::new(),
             otel: config.otel.clone(),
         }
     }
 
     /// Starts the messages that are due, as far as the limits of their receivers allow.
-    pub(crate) async fn deliver_due(&self, node: &Node) {
+    pub(crate) async fn deliver_due(&self, node: &Node, rounds: &mut Rounds) {
         let term = node.leadership.borrow().term;
+        if rounds.term != term {
+            *rounds = Rounds { term, ..Rounds::default() };
+        }
         let (batches, begun): (Vec<Batch>, Vec<InProgress>) =
-            self.begin_due(node).await.into_iter().unzip();
+            self.begin_due(node, rounds).await.into_iter().unzip();
         if begun.is_empty() {
             return;
         }
@@ -86,11 +105,10 @@ impl Notifier {
             }
             return;
         }
-        let links = self.links.clone();
+        let (links, extents) = (self.links.clone(), self.extents.clone());
         let look = move |state: &State, _: &Live<'_>| {
-            let all =
-                batches.into_iter().map(|batch| notifications::of_batch(state, batch, &links));
-            all.collect::<Vec<_>>()
+            let message = |batch| notifications::of_batch(state, batch, &links, &extents);
+            Vec::from_iter(batches.into_iter().map(message))
         };
         let Ok(all) = node.query(look).await else { return };
         for (notification, begun) in all.into_iter().zip(begun) {
@@ -116,8 +134,7 @@ impl Notifier {
             attempt.end(&self.otel, row, episode, done);
         }
         // If this is not committed, the rows are still due, and the message is sent again.
-        let committed = node.propose(Node::command(Op::EffectsDone(EffectsDone { done }))).await;
-        if committed.is_err() || node.leadership.borrow().term != term {
+        if !self.outcomes.commit(&node, done).await || node.leadership.borrow().term != term {
             node.shared.late_sends.add(notifications::firing(&message));
         }
     }
@@ -127,40 +144,55 @@ impl Notifier {
         fitness::watch(&node, &self.signs, &self.in_progress).await;
     }
 
-    /// Chooses the next messages, and registers them as in progress.
-    async fn begin_due(&self, node: &Node) -> Vec<(Batch, InProgress)> {
+    /// Reads the first due rows of each receiver that can take a message.
+    async fn fronts(&self, node: &Node, rounds: &mut Rounds) -> Result<Vec<Front>, ProposeError> {
+        // After an error, the next round begins afresh.
+        let (mut backlog, mut read_at) =
+            (std::mem::take(&mut rounds.backlog), rounds.read_at.take());
+        if read_at.is_none_or(|at| at.elapsed() >= READ_ALL_EVERY) {
+            self.balances.forget_full(node.now_us());
+            let follow = move |state: &State, _: &Live<'_>| {
+                backlog.follow_from(state);
+                backlog
+            };
+            let see = |backlog: &mut Backlog, state: &State, _: &Live<'_>, row: &OutboxRecord| {
+                backlog.see(state, row);
+            };
+            backlog =
+                api::fold(node, |state| &state.outbox, node.query(follow).await?, see).await?;
+            read_at = Some(Instant::now());
+        }
         let (now, in_progress) = (node.now_us(), self.in_progress.clone());
-        let add = move |all: &mut BTreeMap<ReceiverName, Queue>,
-                        state: &State,
-                        _: &Live<'_>,
-                        row: &OutboxRecord| {
-            // A deleted receiver gets only resolves. Its other rows stay due, and are skipped.
-            if outbox::due(row, now)
-                && !in_progress.has(row)
-                && let Some((receiver, _)) = notifications::destination(state, row)
-            {
-                let queue = all.entry((row.namespace.clone(), row.receiver.clone()));
-                let queue = queue
-                    .or_insert_with(|| Queue { habits: kind(receiver).habits(), due: Vec::new() });
-                queue.due.extend(notifications::due(state, row));
-            }
+        let choose = move |state: &State, _: &Live<'_>| {
+            let is_current = backlog.catch_up(state);
+            let fronts = backlog.fronts(state, &in_progress, now);
+            (backlog, is_current, fronts)
         };
-        let queues = api::fold(node, |state| &state.outbox, BTreeMap::new(), add).await;
+        let (backlog, is_current, fronts) = node.query(choose).await?;
+        rounds.backlog = backlog;
+        rounds.read_at = if is_current { read_at } else { None };
+        Ok(fronts)
+    }
+
+    /// Chooses the next messages, and registers them as in progress.
+    async fn begin_due(&self, node: &Node, rounds: &mut Rounds) -> Vec<(Batch, InProgress)> {
+        let fronts = self.fronts(node, rounds).await.unwrap_or_default();
+        let now = node.now_us();
         let mut begun = Vec::new();
-        self.balances.forget_full(now);
-        for (name, Queue { habits, due }) in queues.unwrap_or_default() {
-            if !self.in_progress.pause_left(&name).is_zero() {
-                continue;
-            }
+        for Front { receiver: name, habits, due, length } in fronts {
             let batches = match habits.budget {
                 Some(budget) => {
                     Vec::from_iter(self.balance(node, &name, budget).await.plan(due, now))
                 }
                 None => queue::plan(due, false, now),
             };
+            if batches.is_empty() && length > STORM_ROWS {
+                rounds.backlog.rest(&name, now + BUDGET_REST_US);
+            }
             for batch in batches {
                 let rows = || batch.iter().flatten().map(|due| &due.row);
-                let Some(delivery) = self.in_progress.begin(rows()) else { break };
+                let Some(mut delivery) = self.in_progress.begin(rows()) else { break };
+                delivery.is_in_storm = length > STORM_ROWS;
                 rows().take(1).for_each(|row| self.in_progress.leave_gap(row, habits.pause));
                 self.balances.change(&name, |balance| balance.spend_on(&batch, now));
                 begun.push((batch, delivery));
@@ -278,14 +310,16 @@ impl Notifier {
     ) -> Result<Accepted, Failure> {
         let lead = notification.lead();
         let doublings = self.slow.doublings(&receiver_of(&lead.row));
-        let message = Message { doublings, ..message(notification, node.now_us())? };
+        let attempts = count_failures(notification);
+        // The last failure may have been that of a shared connection.
+        let is_in_storm = begun.is_in_storm && attempts == 0;
+        let message = Message { doublings, is_in_storm, ..message(notification, node.now_us())? };
         begun.allow(relay::time_max(&lead.receiver, &message));
         // In debug builds, a test can make the attempts hang.
         if cfg!(debug_assertions) && std::env::var_os("PROBITY_TEST_STUCK_ATTEMPTS").is_some() {
             std::future::pending::<()>().await;
         }
         let OutboxRecord { namespace, receiver, .. } = lead.row.clone();
-        let attempts = count_failures(notification);
         let choose = move |state: &State, live: &Live<'_>| {
             senders::choose(state, live.status.identity.id, (&namespace, &receiver), attempts)
                 .cloned()

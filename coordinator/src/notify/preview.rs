@@ -7,6 +7,7 @@ use probity_core::alerting::outbox;
 use probity_proto::v1::OutboxRecord;
 use serde_json::Value;
 
+use super::extents::Extents;
 use super::queue::{self, Due};
 use super::receivers::{Body, kind, message};
 use super::{notifications, receivers};
@@ -31,7 +32,8 @@ pub fn due_messages(state: &State, links: &LinkConfig, now_us: i64) -> Vec<Previ
         queue.or_insert((takes_digests, Vec::new())).1.extend(notifications::due(state, row));
     }
     let batches = queues.into_values().flat_map(|(digests, due)| queue::plan(due, digests, now_us));
-    let all = batches.filter_map(|batch| notifications::of_batch(state, batch, links));
+    let extents = Extents::default();
+    let all = batches.filter_map(|batch| notifications::of_batch(state, batch, links, &extents));
     all.filter_map(|notification| preview(&notification, now_us)).collect()
 }
 

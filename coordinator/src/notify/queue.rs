@@ -1,5 +1,5 @@
-//! Decides in which order the due notifications of one receiver are sent, and which of them share a
-//! message.
+//! Decides in which order the notifications at the front of a receiver's queue are sent, and which of
+//! them share a message.
 //!
 //! A storm must not delay another page. So in a long queue the probes and SLOs take turns, and the
 //! newest alert goes first. People get a long queue as digests. The alerts of a route's group
@@ -18,7 +18,7 @@ const SHORT_MAX: usize = 3;
 /// After this wait, an alert no longer lets the alerts of other probes go first.
 const PATIENCE_US: i64 = 5_000_000;
 /// Maximum number of alerts in one digest. Their outcomes are committed in one command.
-const DIGEST_ALERTS_MAX: usize = 500;
+pub(super) const DIGEST_ALERTS_MAX: usize = 500;
 
 /// A notification that is due.
 #[derive(Debug, Clone)]

@@ -175,6 +175,7 @@ impl Reader<'_> {
             keys,
             tls,
             egress: reader.egress(address.proxy).await?,
+            shared_client: None,
         })
     }
 

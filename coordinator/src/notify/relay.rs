@@ -143,7 +143,8 @@ pub(crate) async fn serve(
         Body::Text(body)
     };
     let RelayRequest { is_firing, doublings, .. } = request;
-    let message = Message { id, path, content_type, body, is_firing, doublings };
+    let message =
+        Message { id, path, content_type, body, is_firing, doublings, is_in_storm: false };
     let _relayed = Relayed(node, SentLate { receiver: request.receiver, episodes: request.firing });
     let hidden = Redactor::default();
     let settled = settled.into_iter().collect();

@@ -75,7 +75,7 @@ impl Delivery {
         let annotations = words.annotations.iter_mut().filter(|(name, _)| !name.ends_with("_url"));
         let mut texts = vec![&mut words.headline, &mut words.summary, &mut words.heading];
         texts.extend([&mut words.label, &mut words.next_step]);
-        texts.extend(words.still_failing.iter_mut().chain(&mut words.finding));
+        texts.extend(&mut words.finding);
         texts.extend(words.facts.iter_mut().map(|fact| &mut fact.text));
         texts.extend(annotations.map(|(_, text)| text));
         texts.into_iter().for_each(hide_credentials);
@@ -150,7 +150,7 @@ impl Delivery {
 }
 
 /// Hides the credentials in the URLs of a text.
-pub(super) fn hide_credentials(text: &mut String) {
+pub(crate) fn hide_credentials(text: &mut String) {
     *text = hide_owned(std::mem::take(text), Scope::Urls);
 }
 

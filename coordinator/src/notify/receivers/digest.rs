@@ -84,8 +84,10 @@ impl Notification {
         let mut texts = Texts::of(lead, now_us);
         if count > 1 {
             self.describe_all(&mut texts, chars_max, now_us);
+        } else if lead.words.extent.subjects > 1 {
+            self.name_all(&mut texts, chars_max);
         }
-        if let Some(names) = self.parts().find_map(|part| part.lead.words.still_failing.as_ref())
+        if let Some(names) = &lead.words.still_failing
             && lead.template.title.is_empty()
         {
             texts.heading = format!("STILL FAILING: {}; {}", printable(names), texts.heading);
@@ -95,7 +97,7 @@ impl Notification {
         }
         // These texts name subjects by their stored keys.
         hide_credentials(&mut texts.footer);
-        if count > 1 {
+        if count > 1 || lead.words.extent.subjects > 1 {
             let named = [&mut texts.title, &mut texts.heading, &mut texts.text];
             let annotations = texts.annotations.iter_mut();
             let copies = annotations.filter(|(name, _)| !name.ends_with("_url"));
@@ -148,10 +150,10 @@ impl Notification {
         }
         let mut known = BTreeSet::new();
         subjects.retain(|subject| known.insert(subject.name.clone()));
+        titles::name_all(texts, self.lead(), &subjects);
         if subjects.len() < 2 {
             return;
         }
-        titles::name_all(texts, self.lead(), &subjects);
         if self.lead().words.finding.is_some() {
             let part = words::shared_part(&self.lead().episode);
             let is_shared = self.alerts().all(|(_, episode)| words::shared_part(episode) == part);

@@ -176,6 +176,8 @@ pub(crate) struct Message {
     pub(crate) is_firing: bool,
     /// How often the usual time limit is doubled, because the receiver has been slow.
     pub(crate) doublings: u32,
+    /// Whether so many messages follow that they share their connections.
+    pub(crate) is_in_storm: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -188,7 +190,15 @@ pub(crate) enum Body {
 impl Message {
     pub(super) fn new(texts: &Texts, content_type: &str, body: Body) -> Message {
         let (id, content_type) = (texts.id.clone(), content_type.to_owned());
-        Message { id, path: String::new(), content_type, body, is_firing: false, doublings: 0 }
+        Message {
+            id,
+            path: String::new(),
+            content_type,
+            body,
+            is_firing: false,
+            doublings: 0,
+            is_in_storm: false,
+        }
     }
 
     /// The time limit for the request.

@@ -20,7 +20,7 @@ mod webhook;
 use probity_proto::v1::receiver_spec::Receiver;
 
 pub(crate) use alertmanager::labels as alertmanager_labels;
-pub(crate) use delivery::{Delivery, key};
+pub(crate) use delivery::{Delivery, hide_credentials, key};
 pub(super) use digest::{Notification, Part, fitting_parts};
 pub(super) use email::{is_final_in_smtp, mailbox};
 pub(crate) use kind::*;

@@ -1,6 +1,7 @@
 //! The title of a message about several subjects of one incident. A phone shows only its start.
 
 use probity_core::alerting::words;
+use probity_core::alerting::words::extent::{self, Extent};
 use probity_proto::text::{printable, shorten};
 use probity_proto::v1::EpisodeRecord;
 
@@ -25,12 +26,11 @@ pub(super) struct Subject {
 impl Subject {
     pub(super) fn of(episode: &EpisodeRecord) -> Subject {
         let observed = episode.evidence.as_ref().and_then(|evidence| evidence.observed.as_ref());
-        let scheme = observed.and_then(|observed| observed.target.split_once("://"));
         Subject {
             name: printable(&words::subject(episode)).into_owned(),
             predicate: words::predicate(episode).unwrap_or_default(),
             error: error_of(observed),
-            is_site: matches!(scheme, Some(("http" | "https", _))),
+            is_site: extent::is_site(episode),
             is_consequence: episode.is_consequence,
         }
     }
@@ -57,19 +57,23 @@ impl Subject {
     }
 }
 
-/// Makes the title of `lead` one for all subjects. The first of them is its own.
+/// Makes the title of `lead` one for its whole page. `all` are the subjects of the message, and the
+/// first of them is that of `lead`.
 pub(super) fn name_all(texts: &mut Texts, lead: &Delivery, all: &[Subject]) {
-    let [first, second, rest @ ..] = all else { return };
-    let more = if rest.is_empty() { String::new() } else { format!(" and {} more", rest.len()) };
+    let total = lead.words.extent.subjects.max(all.len());
+    let (Some(first), second) = (all.first(), all.get(1)) else { return };
+    let unnamed = total - all.len().min(2);
+    let more = if unnamed == 0 { String::new() } else { format!(" and {unnamed} more") };
     let is_written =
         !lead.template.title.is_empty() || lead.episode.annotations.contains_key(words::SUMMARY);
-    if !rest.is_empty()
+    if total > 2
         && !is_written
-        && let Some(counted) = count_alike(all)
+        && let Some(counted) = count_alike(all, lead.words.extent)
         && let Some(in_title) = texts.title.find(&lead.words.headline)
         && let Some(in_heading) = texts.heading.find(&lead.words.headline)
     {
-        let title = format!("{counted}: {}, {}{more}", first.short_name(), second.short_name());
+        let names = Vec::from_iter(all.iter().take(2).map(Subject::short_name)).join(", ");
+        let title = format!("{counted}: {names}{more}");
         texts.text = join_lines(&[texts.title[in_title..].to_owned(), texts.text.clone()]);
         texts.title.replace_range(in_title.., &title);
         texts.heading.replace_range(in_heading.., &title);
@@ -77,14 +81,20 @@ pub(super) fn name_all(texts: &mut Texts, lead: &Delivery, all: &[Subject]) {
     }
     // After "It works from us", a bare "also" would read as good news.
     let also = if first.place().is_empty() { "; also" } else { ". Also affected:" };
-    let comma = if second.place().is_empty() || rest.is_empty() { "" } else { "," };
-    let addition = format!("{also} {}{}{comma}{more}", second.short_name(), second.place());
+    let addition = match second {
+        Some(second) => {
+            let comma = if second.place().is_empty() || unnamed == 0 { "" } else { "," };
+            format!("{also} {}{}{comma}{more}", second.short_name(), second.place())
+        }
+        None if unnamed > 0 => format!("{also} {unnamed} more"),
+        None => return,
+    };
     texts.title += &addition;
     texts.heading += &addition;
 }
 
 /// Says `20 sites are down`, if all have the same problem, and none is the cause of the others.
-fn count_alike(all: &[Subject]) -> Option<String> {
+fn count_alike(all: &[Subject], page: Extent) -> Option<String> {
     let first = all.first()?;
     let is_alike = |other: &Subject| {
         other.predicate == first.predicate && other.is_consequence == first.is_consequence
@@ -94,6 +104,12 @@ fn count_alike(all: &[Subject]) -> Option<String> {
         ("was", state) => ("were", state),
         _ => return None,
     };
-    let noun = if all.iter().all(|subject| subject.is_site) { "sites" } else { "services" };
-    all.iter().all(is_alike).then(|| format!("{} {noun} {verb} {state}", all.len()))
+    // The message itself shows best what it has, so the page counts only if it has more.
+    let page = if page.subjects > all.len() { page } else { Extent::default() };
+    if page.is_mixed || !all.iter().all(is_alike) {
+        return None;
+    }
+    let are_sites = !page.has_services && all.iter().all(|subject| subject.is_site);
+    let noun = if are_sites { "sites" } else { "services" };
+    Some(format!("{} {noun} {verb} {state}", page.subjects.max(all.len())))
 }
