@@ -3,6 +3,8 @@
 //! A server without a login has no other identity of its clients. It trusts its own user, root, and
 //! the group of the package, who can all read its secrets on disk.
 
+use std::sync::LazyLock;
+
 use nix::unistd::{Group, Uid, User, getegid, geteuid};
 use tokio::net::TcpStream;
 
@@ -31,16 +33,25 @@ impl LocalUser {
     }
 }
 
+/// The name of the group whose members are trusted. `None` if the server runs as another group.
+pub fn trusted_group() -> Option<&'static str> {
+    static IS_PACKAGE: LazyLock<bool> = LazyLock::new(|| package_group().is_some());
+    if *IS_PACKAGE { Some(PACKAGE_GROUP) } else { None }
+}
+
 fn is_trusted(uid: u32) -> bool {
     let uid = Uid::from_raw(uid);
     uid.is_root() || uid == geteuid() || is_in_package_group(uid)
 }
 
-/// Any other group of the server, such as `users`, gives no rights.
+/// The server's group, if it is the package's. Any other group, such as `users`, gives no rights.
+fn package_group() -> Option<Group> {
+    Group::from_gid(getegid()).ok()?.filter(|group| group.name == PACKAGE_GROUP)
+}
+
 fn is_in_package_group(uid: Uid) -> bool {
-    let (Ok(Some(group)), Ok(Some(user))) = (Group::from_gid(getegid()), User::from_uid(uid))
-    else {
+    let (Some(group), Ok(Some(user))) = (package_group(), User::from_uid(uid)) else {
         return false;
     };
-    group.name == PACKAGE_GROUP && (user.gid == group.gid || group.mem.contains(&user.name))
+    user.gid == group.gid || group.mem.contains(&user.name)
 }

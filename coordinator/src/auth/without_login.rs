@@ -10,7 +10,7 @@ use axum::http::HeaderMap;
 use probity_rpc::access::{Caller, Credential, Grant, Role};
 use probity_server::connections::Owner;
 use probity_server::listen::Link;
-use probity_server::local_user::LocalUser;
+use probity_server::local_user::{LocalUser, trusted_group};
 use probity_server::web;
 
 use super::admin_key::AdminKey;
@@ -40,11 +40,7 @@ impl WithoutLogin {
     pub(super) fn open(data_dir: &Path) -> WithoutLogin {
         let key = AdminKey::read_or_create(data_dir)
             .inspect_err(|error| tracing::warn!(?error, "could not create the admin key"));
-        let way_in = format!(
-            "to make changes, run as the server's user or as root, open the admin link that \
-             `probity up` prints, or set PROBITY_TOKEN to the key in {}",
-            AdminKey::path(data_dir).display()
-        );
+        let way_in = describe_way_in(trusted_group(), &AdminKey::path(data_dir));
         WithoutLogin { key: key.ok(), way_in }
     }
 
@@ -85,5 +81,31 @@ impl WithoutLogin {
                    `probity up` with --external-url https://HOST, or open the admin link that it \
                    prints";
         Some(why.to_owned())
+    }
+}
+
+/// The package's service prints no admin link, so its `group` takes the place of the link.
+fn describe_way_in(group: Option<&str>, key_file: &Path) -> String {
+    let ways = match group {
+        Some(group) => {
+            format!("join the group {group} (`sudo usermod -aG {group} USER`), run as root")
+        }
+        None => "run as the server's user or as root, open the admin link that `probity up` prints"
+            .to_owned(),
+    };
+    format!("to make changes, {ways}, or set PROBITY_TOKEN to the key in {}", key_file.display())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rejection_names_the_group_only_if_the_server_trusts_one() {
+        let of_package = describe_way_in(Some("probity"), Path::new("admin-key"));
+        let of_user = describe_way_in(None, Path::new("admin-key"));
+
+        assert!(of_package.contains("join the group probity"), "{of_package}");
+        assert!(!of_user.contains("group"), "{of_user}");
     }
 }

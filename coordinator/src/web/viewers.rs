@@ -9,6 +9,7 @@ use probity_api::Page;
 use probity_coordinator_api::{Item, Rights, Scope, Survey};
 use probity_pages::{Namespaces, Permissions, Site, Zone};
 use probity_rpc::access::{ADMINISTER, ANNOTATE, CHANGE, Caller, END_FAULTS, START_FAULTS};
+use probity_server::local_user::trusted_group;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
@@ -68,6 +69,7 @@ impl Viewer {
             start_faults: Namespaces(reader.namespaces(START_FAULTS)),
             invite: reader.may_everywhere(ADMINISTER),
             needs_admin_link: is_guest(reader),
+            trusted_group: trusted_group(),
         };
         Viewer {
             scope: Scope::of(reader).nameless(),

@@ -105,6 +105,7 @@ pub(super) fn site() -> Site {
             start_faults: Namespaces(None),
             invite: true,
             needs_admin_link: false,
+            trusted_group: None,
         },
         ..Site::default()
     }

@@ -53,6 +53,8 @@ pub struct Permissions {
     pub invite: bool,
     /// Whether the viewer can only read because a server without a login does not trust its user.
     pub needs_admin_link: bool,
+    /// The group of the host whose members such a server trusts.
+    pub trusted_group: Option<&'static str>,
 }
 
 /// A button that sends the name of an object to `path`. Its id keeps a live update from turning it

@@ -286,8 +286,12 @@ fn footer(site: &Site, head: &Head) -> Html {
             }
             @if site.may.needs_admin_link {
                 span {
-                    "Read-only. To make changes, open the admin link that "
-                    code { "probity up" } " prints."
+                    "Read-only. To make changes, "
+                    @if let Some(group) = site.may.trusted_group {
+                        "join the group " code { (group) } " on the server."
+                    } @else {
+                        "open the admin link that " code { "probity up" } " prints."
+                    }
                 }
             }
             button.link popovertarget="keys" { "Shortcuts" }
