@@ -179,6 +179,46 @@ fn page_replaces_the_ticket_when_a_later_page_reaches_no_pager() {
 }
 
 #[test]
+fn ticket_replaces_the_page_when_the_outage_is_over() {
+    let mut world = outage(&["pager"]);
+    attempt(&mut world, "pager", Response::Rejects);
+    run(&mut world, 60, Reason::ConnectRefused);
+    attempt(&mut world, "chat", Response::Accepts);
+
+    run(&mut world, 600, Reason::Good);
+
+    assert_eq!(reports(&world), ["pager: ticket to chat"]);
+    let ticket = open_reports(&world)[0];
+    let summary = &world.texts(ticket)["summary"];
+    assert!(summary.contains("shop was failing") && summary.contains("now resolved"), "{summary}");
+    let row = world.state.outbox.get(&pair_key(&ticket.id, "chat")).expect("a row");
+    assert!(outbox::due(row, world.time_us), "{row:?}");
+}
+
+#[test]
+fn report_says_was_failing_as_soon_as_the_runs_are_good() {
+    let mut world = outage(&["pager"]);
+    attempt(&mut world, "pager", Response::Rejects);
+
+    run(&mut world, 30, Reason::Good);
+
+    let summary = &world.texts(open_reports(&world)[0])["summary"];
+    assert!(summary.contains("shop was failing"), "{summary}");
+}
+
+#[test]
+fn page_stays_while_the_lost_pages_are_retried() {
+    let mut world = outage(&["pager"]);
+    attempt(&mut world, "pager", Response::Rejects);
+
+    let (namespace, receiver) = ("default".to_owned(), "pager".to_owned());
+    world.apply(Op::RetryNotifications(RetryNotifications { namespace, receiver }));
+    world.put(vec![route("ticket", &["chat", "mail"])]);
+
+    assert_eq!(reports(&world), ["pager: page to chat, mail"]);
+}
+
+#[test]
 fn rejected_recipient_is_reported_and_the_mail_is_not_sent_again() {
     let mut world = outage(&["mail"]);
 

@@ -253,7 +253,8 @@ fn follow_up(state: &mut State, before: i64) {
 /// Routes the alerts that have changed, and shows the facts so far to the game days.
 fn follow_alerts(state: &mut State) {
     let planned = alerting::advance(state);
-    if unrouted_pages::update(state, &planned) {
+    let has_downgraded = lost_pages::downgrade(state, &planned);
+    if unrouted_pages::update(state, &planned) || has_downgraded {
         alerting::advance(state);
     }
     gameday::advance(state);

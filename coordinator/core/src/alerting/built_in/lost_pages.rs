@@ -3,19 +3,24 @@
 //! receivers of its namespace. The alert ends when the receiver accepts a message, or is deleted.
 //!
 //! The alert is a page if a real failure goes on, and no receiver of the same or a higher rank has
-//! its page. So after a rejection, it waits for the first attempts at these receivers.
+//! its page. So after a rejection, it waits for the first attempts at these receivers. A ticket
+//! replaces the page when the failures are over.
 //!
 //! An attempt examines only the rows of its own episode. The outbox is scanned only when the two
 //! minutes of a page end, and the pages of a receiver that already has its alert set no timer.
+//! While the alert is a page, a command that has planned the namespace's pages reads its episodes.
+
+use std::collections::BTreeSet;
 
 use probity_proto::times::MINUTE_US;
 use probity_proto::v1::alert_evidence::Problem;
 use probity_proto::v1::receiver_spec::Receiver;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
-use probity_proto::{ResourceKind, severity};
+use probity_proto::{ResourceKind, key, severity};
 
 use super::firing;
+use crate::alerting::AlertSource;
 use crate::alerting::alerts::catalog::BuiltInAlert;
 use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::alerts::observations;
@@ -69,6 +74,50 @@ pub(crate) fn report_due(state: &mut State) {
     let rows = state.outbox.iter().filter(|row| limit_us(row) >= timer_us);
     let losses = rows.filter_map(|row| find_loss(state, row)).collect();
     report_all(state, losses);
+}
+
+/// Replaces each page of these namespaces with a ticket, if the failures that it reports are over.
+/// Returns whether any has changed.
+pub(crate) fn downgrade(state: &mut State, namespaces: &BTreeSet<String>) -> bool {
+    let mut has_changed = false;
+    for namespace in namespaces {
+        for (receiver, lost) in find_outdated_pages(state, namespace) {
+            firing::end(state, ticket(namespace, &receiver), Ending::Replaced);
+            firing::open(state, ticket(namespace, &receiver), lost);
+            has_changed = true;
+        }
+    }
+    has_changed
+}
+
+/// The receivers whose alert is a page without a reason, each with the problem of that alert.
+fn find_outdated_pages(state: &State, namespace: &str) -> Vec<(String, Problem)> {
+    let prefix = format!("{}{}", key::prefix(&[namespace]), AlertSource::Receiver(""));
+    let outdated = |alert: &AlertRecord| {
+        let page = state.episodes.get(&alert.episode).filter(|episode| episode.is_urgent())?;
+        let receiver = routes::failing_receiver(page)?;
+        if misses_failure(state, namespace, receiver) {
+            return None;
+        }
+        Some((receiver.to_owned(), page.evidence.as_ref()?.problem.clone()?))
+    };
+    state.alerts.prefix(&prefix).filter_map(outdated).collect()
+}
+
+/// Whether a receiver lacks the page of a failure that is not over. A failure in its recovery
+/// period counts, so that a flapping target does not page for each recurrence.
+fn misses_failure(state: &State, namespace: &str, receiver: &str) -> bool {
+    // A retried page, and one that has replaced a lost page, are not reported before their attempt.
+    let is_missed = |page: &EpisodeRecord| {
+        let row = state.outbox.get(&pair_key(&page.id, receiver));
+        row.is_some_and(|row| row.is_loss_reported || row.delivered_revision == 0 && !page.held)
+    };
+    state.episodes.prefix(&key::prefix(&[namespace])).any(|page| {
+        !page.is_over()
+            && page.is_urgent()
+            && routes::failing_receiver(page).is_none()
+            && is_missed(page)
+    })
 }
 
 /// Resolves the alert about a receiver that has accepted a notification or a test.

@@ -10,6 +10,7 @@ use probity_proto::v1::alert_evidence::{
 };
 use probity_proto::v1::*;
 
+use super::group::is_failing;
 use super::parts::{Parts, reasons};
 use super::{clock, copies, doubt, down, overload, warning, zones};
 use crate::alerting::alerts::catalog::ALL_RECEIVERS;
@@ -124,10 +125,18 @@ pub(super) fn describe(
 /// The headlines of the episodes `ids`, which are the first of `count`.
 fn list_pages(ids: &[String], count: u64, state: Option<&State>) -> String {
     let title = |id: &String| {
-        let page = state?.episodes.get(id)?;
+        let state = state?;
+        let page = state.episodes.get(id)?;
         let parts = at_firing(page, page.evidence.as_ref()?);
-        let headline = if page.is_ongoing() { parts.present.clone() } else { parts.in_the_past() };
-        Some(parts.label(&headline))
+        // An alert stays open for a while after its runs are good again.
+        let fails_now = page.is_ongoing()
+            && outage::of(state, page).is_none_or(|outage| is_failing(page, &outage));
+        if fails_now {
+            return Some(parts.label(&parts.present));
+        }
+        let has_recovered = page.is_over() && page.ending() == Ending::Recovered;
+        let end = if has_recovered { ", now resolved" } else { "" };
+        Some(parts.label(&parts.in_the_past()) + end)
     };
     let mut titles: Vec<String> = ids.iter().filter_map(title).collect();
     let unnamed = count.saturating_sub(titles.len() as u64);
