@@ -366,3 +366,35 @@ fn command_version_7_reports_no_unrouted_page() {
 
     assert_eq!(reports(&world), NO_REPORT);
 }
+
+#[test]
+fn ended_report_says_why_it_has_ended() {
+    type Case = (fn() -> World, fn(&mut World), &'static str);
+    let lost: fn() -> World = || {
+        let mut world = outage(&["pager"]);
+        attempt(&mut world, "pager", Response::Fails);
+        world
+    };
+    let unrouted: fn() -> World = || unrouted_outage(COMMAND_VERSION);
+    let delete_pager: fn(&mut World) = |world| {
+        world.delete("Route", "page");
+        world.delete("Receiver", "pager");
+    };
+    let cases: [Case; 5] = [
+        (lost, |world| attempt(world, "pager", Response::Accepts), "receiver pager accepts"),
+        (lost, |world| run(world, 600, Reason::Good), "a ticket replaces this alert"),
+        (lost, delete_pager, "receiver pager was deleted"),
+        (unrouted, silence_pages, "each unrouted page now has a route, is muted or is over"),
+        (unrouted, |world| _ = world.delete("Route", "ticket"), "no routed receiver is left"),
+    ];
+    for (arrange, end, expected) in cases {
+        let mut world = arrange();
+        run(&mut world, 120, Reason::ConnectRefused);
+        let id = open_reports(&world)[0].id.clone();
+
+        end(&mut world);
+
+        let summary = &world.texts(world.state.episodes.get(&id).expect("kept"))["summary"];
+        assert!(summary.starts_with(expected), "{summary}");
+    }
+}

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use probity_proto::key;
 use probity_proto::times::MINUTE_US;
 use probity_proto::v1::alert_evidence::Problem;
-use probity_proto::v1::{EpisodeRecord, UnroutedPages};
+use probity_proto::v1::{Ending, EpisodeRecord, UnroutedPages};
 
 use super::firing;
 use crate::alerting::alerts::catalog::{ALL_RECEIVERS, BuiltInAlert};
@@ -39,6 +39,10 @@ pub(crate) fn update(state: &mut State, namespaces: &BTreeSet<String>) -> bool {
 fn update_namespace(state: &mut State, namespace: &str) -> bool {
     let ticket = BuiltInAlert::PageUnrouted { namespace };
     let is_open = state.alerts.holds(&ticket.record().key());
+    if routes::other_receivers(state, namespace, ALL_RECEIVERS).next().is_none() {
+        firing::end(state, ticket, Ending::Deleted);
+        return is_open;
+    }
     let unrouted = find_unrouted(state, namespace);
     let Some(since_us) = unrouted.iter().map(|episode| episode.routed_at_us).min() else {
         firing::resolve(state, ticket);
@@ -58,11 +62,8 @@ fn update_namespace(state: &mut State, namespace: &str) -> bool {
     true
 }
 
-/// The pages that reach no receiver for lack of a route, if any receiver could be notified of that.
+/// The pages that reach no receiver for lack of a route.
 fn find_unrouted<'a>(state: &'a State, namespace: &str) -> Vec<&'a EpisodeRecord> {
-    if routes::other_receivers(state, namespace, ALL_RECEIVERS).next().is_none() {
-        return Vec::new();
-    }
     let episodes = state.episodes.prefix(&key::prefix(&[namespace]));
     episodes.filter(|episode| should_page(episode) && !is_routed(state, episode)).collect()
 }

@@ -18,6 +18,7 @@ mod mark;
 mod overload;
 mod parts;
 mod problem;
+mod receivers;
 mod since;
 mod uplink;
 pub mod warning;
@@ -139,6 +140,7 @@ pub fn in_time_zone(state: &State, episode: &EpisodeRecord, zone: LocalTime<'_>)
         if let Some(title) = say_unrepaired(&mut words, episode) {
             own.entry(SUMMARY.to_owned()).and_modify(|summary| *summary = title);
         }
+        receivers::say_ended(&mut words, episode);
     }
     if episode.rehearsal.is_some() {
         own.remove(SUMMARY);
