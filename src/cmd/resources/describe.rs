@@ -330,6 +330,9 @@ fn finding(finding: &Finding) -> String {
     let zones =
         finding.pools.as_deref().or(finding.zones.as_deref()).unwrap_or_default().join(", ");
     match &finding.what {
+        FindingKind::TargetDown if probers.is_empty() => {
+            "target was down: the probers that reported it have no current results".to_owned()
+        }
         FindingKind::TargetDown => format!("target down: reported by {probers}"),
         FindingKind::PathBroken if zones.is_empty() => {
             format!("path broken: {probers} cannot reach it, others of the same zone can")
@@ -446,6 +449,16 @@ mod tests {
         ] {
             assert!(text.contains(words), "{words:?} is not in\n{text}");
         }
+    }
+
+    #[test]
+    fn failure_without_a_reporting_prober_is_in_the_past() {
+        let what = FindingKind::TargetDown;
+        let found = Finding { what, probers: Vec::new(), zones: None, pools: None, reason: None };
+
+        let text = finding(&found);
+
+        assert!(text.starts_with("target was down: the probers"), "{text}");
     }
 
     #[test]
