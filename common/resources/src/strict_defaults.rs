@@ -14,6 +14,7 @@ use serde_json::Value;
 use crate::kinds::probe::{expect_record, fail_on_skips, fails_on_skips, leaves_records_open};
 use crate::made_nodes::value_at;
 use crate::oddity::Oddity;
+use crate::target_url::TargetUrl;
 
 /// A default that probes from earlier releases lack.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,25 +32,21 @@ impl StrictDefault {
     pub fn lacked_by(resource: &Resource) -> Option<StrictDefault> {
         let Some(Spec::Probe(probe)) = &resource.spec else { return None };
         let kind = probe.kind.as_ref()?.kind.as_ref()?;
-        let is_written = |pointer: &str| {
-            let document: Value = serde_json::from_str(&resource.document_json).ok()?;
-            Some(document.pointer(pointer).is_some_and(|value| !value.is_null()))
-        };
         if let Kind::Dns(dns) = kind {
             // An inverted probe fails on every response.
             if probe.invert {
                 return None;
             }
             let Some(expect) = &dns.expect else { return Some(StrictDefault::DnsRecord) };
-            // Only the document shows `minAnswers: 0`.
-            let is_open =
-                leaves_records_open(dns, expect) && !is_written("/spec/dns/expect/minAnswers")?;
+            let is_open = leaves_records_open(dns, expect) && !has_min_answers(resource)?;
             return is_open.then_some(StrictDefault::DnsRecordBesideFlags);
         }
         if !matches!(kind, Kind::Browser(_)) || fails_on_skips(probe) {
             return None;
         }
-        (!is_written("/spec/browser/allowSkips")?).then_some(StrictDefault::JourneySkip)
+        written_spec(resource)?["browser"]["allowSkips"]
+            .is_null()
+            .then_some(StrictDefault::JourneySkip)
     }
 
     /// Adds the default that a resource lacks, unless its `document` asks for the legacy defaults.
@@ -89,6 +86,25 @@ impl StrictDefault {
             }
         }
     }
+}
+
+fn written_spec(resource: &Resource) -> Option<Value> {
+    let document: Value = serde_json::from_str(&resource.document_json).ok()?;
+    Some(document["spec"].clone())
+}
+
+/// Whether a probe has `minAnswers` as a field, or in the URL of a target. Only the document shows
+/// a value of 0.
+fn has_min_answers(resource: &Resource) -> Option<bool> {
+    let spec = written_spec(resource)?;
+    let lists = [&spec["targets"], &spec["targets"]["static"]];
+    let targets = lists.into_iter().filter_map(Value::as_array).flatten().chain([&spec["target"]]);
+    let addresses = targets.filter_map(|target| target.get("address").unwrap_or(target).as_str());
+    let urls = addresses.filter_map(|address| TargetUrl::parse(address).ok());
+    let is_in_url = urls.flat_map(|url| url.options).any(|(path, value)| {
+        path == "expect.minAnswers" || path == "expect" && value.contains("minAnswers")
+    });
+    Some(is_in_url || !spec["dns"]["expect"]["minAnswers"].is_null())
 }
 
 fn dns_of(probe: &mut ProbeSpec) -> Option<&mut DnsCheck> {

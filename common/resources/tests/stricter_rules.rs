@@ -88,3 +88,17 @@ fn dns_probe_with_only_flags_needs_a_record_unless_it_expects_none() {
         assert_eq!(StrictDefault::lacked_by(&new.resource), expected, "{fields}");
     }
 }
+
+#[test]
+fn min_answers_in_a_url_allows_an_empty_answer() {
+    for (spec, needs_record) in [
+        ("target: 'dns://10.0.0.1/a.test?expect.minAnswers=0'", false),
+        ("targets: ['dns://10.0.0.1/a.test?expect.minAnswers=0']", false),
+        ("target: 'dns://10.0.0.1/a.test?expect.flags.aa=true'", true),
+    ] {
+        let new = probe(spec);
+
+        assert_eq!(new.strict_default().is_some(), needs_record, "{spec}");
+        assert_eq!(StrictDefault::lacked_by(&new.resource), None, "{spec}");
+    }
+}
