@@ -12,6 +12,7 @@ use nix::sys::signal::{Signal, killpg};
 use nix::unistd::{AccessFlags, Pid, access};
 use probity_error::{Context, Error};
 use probity_proto::commands::{Commands, UNDO_TIMEOUT_US, join};
+use probity_proto::credentials::{Scope, hide_owned};
 use probity_proto::units::format_duration;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader};
 use tokio::process::{Child, Command};
@@ -48,7 +49,7 @@ impl Started {
 
     fn spawn(words: &[String], output: Output) -> Result<Started, Error> {
         let (program, arguments) = words.split_first().ok_or("the command is empty")?;
-        let line = join(words);
+        let line = shown(words);
         let stream = || match output {
             Output::Log => Stdio::piped(),
             Output::StandardError => std::io::stderr().into(),
@@ -106,6 +107,11 @@ impl Started {
     }
 }
 
+/// Writes a command for a report, without its credentials.
+pub fn shown(words: &[String]) -> String {
+    hide_owned(join(words), Scope::Text)
+}
+
 /// Runs the command that undoes a fault, if there is one.
 pub(crate) async fn undo(words: &[String], output: Output) -> Result<String, Error> {
     if words.is_empty() {
@@ -142,7 +148,8 @@ pub fn check_programs(commands: &Commands) -> Result<(), String> {
 async fn log_output(program: String, mut stream: impl AsyncRead + Unpin) {
     let mut lines = BufReader::new((&mut stream).take(LOGGED_BYTES_MAX)).split(b'\n');
     while let Ok(Some(line)) = lines.next_segment().await {
-        tracing::info!(program, line = ?String::from_utf8_lossy(&line), "a command wrote a line");
+        let line = hide_owned(String::from_utf8_lossy(&line).into_owned(), Scope::Text);
+        tracing::info!(program, ?line, "a command wrote a line");
     }
     if let Ok(bytes @ 1..) = tokio::io::copy(&mut stream, &mut tokio::io::sink()).await {
         tracing::info!(program, bytes, "dropped additional output of a command");

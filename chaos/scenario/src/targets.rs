@@ -9,6 +9,7 @@ use std::hash::Hasher;
 use std::sync::Arc;
 
 use probity_proto::commands::{API_SERVER, Commands, HELPER_CAPABILITY};
+use probity_proto::credentials::{self, hide_owned};
 use probity_proto::units::format_duration;
 use probity_proto::v1::*;
 use siphasher::sip::SipHasher13;
@@ -166,7 +167,9 @@ fn find_mechanism(prober: &ProberRecord, need: &Need<'_>) -> Result<String, Stri
     if let AnyKind::Command { .. } = need.kind {
         let announced = prober.capabilities.iter().filter(|c| c.name == COMMAND_CAPABILITY);
         let allowed: Vec<_> = announced.filter_map(|c| c.detail.parse().ok()).collect();
-        Commands::from_params(need.params).check_allowed(&allowed)?;
+        Commands::from_params(need.params)
+            .check_allowed(&allowed)
+            .map_err(|why| hide_owned(why, credentials::Scope::Text))?;
         if need.is_helper && !prober.capabilities.iter().any(|c| c.name == HELPER_CAPABILITY) {
             return Err("its release runs neither checks nor load: upgrade it".to_owned());
         }

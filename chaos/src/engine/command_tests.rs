@@ -117,3 +117,19 @@ async fn check_reports_its_exit_code_and_last_lines() {
         assert_eq!((end.exit_code, &*end.last_lines), (exit_code, lines));
     }
 }
+
+#[tokio::test]
+async fn reports_hide_the_password_of_a_command() {
+    let run = "true curl -u anna:hush a.test";
+    for (allowed, states) in [(run, &[Active, Seen][..]), ("true", &[Refused][..])] {
+        let dir = tempfile::tempdir().expect("a directory");
+        let (engine, mut events) = open(dir.path(), &[allowed]).await;
+
+        engine.start(order(run, run)).await;
+
+        for state in states {
+            let detail = expect(&mut events, &[*state]).await;
+            assert!(detail.contains("anna:[secret]"), "{detail}");
+        }
+    }
+}

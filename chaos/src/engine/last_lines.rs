@@ -66,6 +66,7 @@ mod tests {
             ("+ PGPASSWORD='x y' psql", "+ PGPASSWORD='[secret]' psql"),
             (r#"{"token": "x1y"}"#, r#"{"token": "[secret]"}"#),
             ("Authorization: Bearer x1y", "Authorization: Bearer [secret]"),
+            ("+ curl -u anna:x1y a.test", "+ curl -u anna:[secret] a.test"),
             ("cli --password x1y", "cli --password [secret]"),
             ("password refused; lost key: 7", "password refused; lost key: 7"),
         ] {

@@ -7,7 +7,8 @@ use std::time::Duration;
 use probity_error::Error;
 use probity_host_faults::{EffectSeen, LEASE, Wish};
 use probity_os::own_traffic::UntaggedRun;
-use probity_proto::commands::{Commands, is_helper, join};
+use probity_proto::commands::{Commands, is_helper};
+use probity_proto::credentials::{self, hide_owned};
 use probity_proto::v1::{Contact, FaultState, HelperEnd, UndoClass};
 use probity_scenario::{AnyKind, Claim, Fault, Lease, Lifecycle, Step, allows, undo_class};
 use tokio::sync::{mpsc, oneshot};
@@ -19,7 +20,7 @@ use super::host_fault::{HostFault, News};
 use super::interface::{EngineConfig, FaultEvent, FaultOrder, Order};
 use super::proxy_fault::ProxyFault;
 use super::senders::Senders;
-use crate::command::{Output, Started};
+use crate::command::{Output, Started, shown};
 use crate::journal::{self, Journal};
 use crate::toxiproxy::{Question, Registry, reached};
 
@@ -234,7 +235,8 @@ impl Task {
             }
         };
         if let Means::Command(commands) = &means {
-            commands.check_allowed(&self.config.commands)?;
+            let allowed = commands.check_allowed(&self.config.commands);
+            allowed.map_err(|why| hide_owned(why, credentials::Scope::Text))?;
         } else if !allows(&self.config.allow, &order.spec.kind) {
             return Err(format!("{} is not allowed on this host", order.spec.kind).into());
         }
@@ -308,7 +310,7 @@ impl Task {
             Ok(command) => command,
             Err(reason) => return self.on_applied(id, Err(reason.to_string())).await,
         };
-        self.on_applied(id, Ok(format!("`{}`", join(&commands.run)))).await;
+        self.on_applied(id, Ok(format!("`{}`", shown(&commands.run)))).await;
         // The undo is on disk already. This entry lets the next process stop the command.
         let _ = self.journal.write_command(id, &commands, command.pid());
         let _handle =
@@ -319,7 +321,7 @@ impl Task {
     }
 
     async fn start_helper(&mut self, id: &str, commands: Commands) {
-        let line = join(&commands.run);
+        let line = shown(&commands.run);
         let helper = match Helper::start(&commands.run) {
             Ok(helper) => helper,
             Err(e) => return self.on_applied(id, Err(format!("cannot start `{line}`: {e}"))).await,

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use probity_api::{self as wire, Object};
 use probity_core::{State, gameday, lanes, path_key};
 use probity_proto::commands::{Commands, is_command, is_helper};
+use probity_proto::credentials::{HIDDEN, replace_in_arguments};
 use probity_proto::shortfall;
 use probity_proto::v1::*;
 use probity_proto::verdict_line::VerdictLine;
@@ -32,10 +33,19 @@ fn target(candidate: &Candidate) -> wire::PlannedTarget {
     }
 }
 
+/// The commands of a fault, without their credentials. Other kinds of fault have empty commands.
+fn shown_commands(spec: &FaultSpec) -> Commands {
+    let hide = |words: &[String]| {
+        replace_in_arguments(&Vec::from_iter(words.iter().map(String::as_str)), HIDDEN)
+    };
+    let Commands { run, undo_by } = Commands::from_params(&spec.params);
+    Commands { run: hide(&run), undo_by: hide(&undo_by) }
+}
+
 fn step(step: &PlannedStep, candidates: &[Candidate]) -> wire::PlannedStep {
     let faults = if step.helpers.is_empty() { &step.faults } else { &step.helpers };
     let mut spec = faults.first().and_then(|f| f.spec.clone()).unwrap_or_default();
-    let Commands { run, undo_by } = Commands::from_params(&spec.params);
+    let Commands { run, undo_by } = shown_commands(&spec);
     if is_command(&spec.kind) {
         spec.params.clear();
     }
@@ -153,7 +163,9 @@ pub fn plan_json(state: &State, of: &GameDayPlan, candidates: &[Vec<Candidate>])
 }
 
 fn fault_status(f: &FaultRecord) -> wire::Fault {
-    let spec = f.spec.clone().unwrap_or_default();
+    let mut spec = f.spec.clone().unwrap_or_default();
+    let shown = shown_commands(&spec).to_params();
+    spec.params.extend(shown);
     wire::Fault {
         id: f.id.clone(),
         game_day: f.game_day.clone(),
@@ -376,4 +388,25 @@ pub(crate) fn lanes(state: &State, day: &GameDayRecord) -> Vec<wire::Lane> {
         limit: milli(lane.limit_milli),
     };
     day.plan.iter().flat_map(|plan| lanes::of_game_day(state, plan)).map(lane).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn plan_and_fault_hide_the_password_of_a_command() {
+        let run = ["curl", "-u", "anna:hush", "a.test"].map(str::to_owned).to_vec();
+        let commands = Commands { undo_by: run.clone(), run };
+        let params = commands.to_params();
+        let spec = Some(FaultSpec { kind: commands.kind().to_owned(), params, undo: 0 });
+        let faults = vec![PlannedFault { spec: spec.clone(), ..PlannedFault::default() }];
+
+        let planned = step(&PlannedStep { faults, ..PlannedStep::default() }, &[]);
+        let reported = fault_status(&FaultRecord { spec, ..FaultRecord::default() });
+
+        assert_eq!(planned.run, ["curl", "-u", "anna:[secret]", "a.test"]);
+        assert_eq!(planned.undo_by, planned.run);
+        assert_eq!(reported.params["undoBy[2]"], "anna:[secret]");
+    }
 }

@@ -13,6 +13,7 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use probity_proto::{ResourceKind, key};
 
+use super::hidden_positions::{self, Rows};
 use super::items;
 use super::request::Query;
 use crate::alerting::alerts;
@@ -127,7 +128,8 @@ pub(crate) async fn probes(
             ))));
         }
         pass.after = Key::from(key);
-        pass.inside = (!check.is_empty()).then(|| check.to_owned());
+        let check = hidden_positions::restore(node, Rows::Checks, check).await?;
+        pass.inside = Some(check).filter(|check| !check.is_empty());
     }
     let Probes { mut page, moment, .. } = run(node, pass).await?;
     let as_of = moment.unwrap_or_default().0;
@@ -261,6 +263,9 @@ impl IncrementalRead for Probes {
                 return false;
             }
             if let Some((check, true)) = &current.cut {
+                let Resource { namespace, name, .. } = &current.copied.resource;
+                let visible = key::prefix(&[namespace.as_str(), name.as_str()]);
+                let check = hidden_positions::hide(check, &visible);
                 self.page.next = Some(format!("{}\n{check}", self.after));
             }
             self.ready.push(current);

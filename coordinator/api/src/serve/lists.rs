@@ -16,6 +16,7 @@ use probity_core::annotations::is_note;
 use probity_core::{Key, Record, State, number_key};
 use probity_proto::v1::*;
 
+use super::hidden_positions::{self, Rows};
 use super::items;
 use super::items::Picked;
 use super::request::Query;
@@ -56,12 +57,15 @@ pub(crate) async fn list(
     kind: Kind,
     query: Query,
 ) -> Result<Result<(Content, AsOf), ViewError>, ProposeError> {
-    let from = query.from.clone().unwrap_or_default();
+    let mut from = query.from.clone().unwrap_or_default();
     if kind.is_newest_first() && !from.is_empty() && newest_place(&from).is_none() {
         return Ok(Err(bad_request(format!(
             "continue={from:?} is not a position in this list: expected the field `continue` of \
              the previous page"
         ))));
+    }
+    if let Some(rows) = rows_with_targets(kind) {
+        from = hidden_positions::restore(node, rows, &from).await?;
     }
     let mut after = Key::from(from.as_str());
     if let (Kind::Events | Kind::Audit, Some(sequence)) = (kind, query.after) {
@@ -70,15 +74,40 @@ pub(crate) async fn list(
     let page = Page::new(query.size, query.form);
     let (query, newest, picked) = (Arc::new(query), None, Vec::new());
     let list = List { kind, query, after, newest, picked, page, as_of: None };
-    let List { page, as_of, .. } = run(node, list).await?;
+    let List { mut page, as_of, .. } = run(node, list).await?;
+    page.next = page.next.take().map(|place| without_credentials(kind, place));
     Ok(Ok((Content::Page(page), as_of.unwrap_or_default())))
 }
 
+/// The records of a list, if it is sorted by keys that can contain the URL of a target.
+fn rows_with_targets(kind: Kind) -> Option<Rows> {
+    if matches!(kind, Kind::Alerts) {
+        Some(Rows::Alerts)
+    } else if matches!(kind, Kind::Undelivered) {
+        Some(Rows::Undelivered)
+    } else {
+        None
+    }
+}
+
+/// Converts a position to the form that a client gets.
+fn without_credentials(kind: Kind, place: String) -> String {
+    if matches!(kind, Kind::Episodes | Kind::Incidents) {
+        // Their numbers are unique, so the position needs no key.
+        return place.split(' ').next().unwrap_or_default().to_owned();
+    }
+    if rows_with_targets(kind).is_none() {
+        return place;
+    }
+    // An escaped slash separates the probe from its target.
+    hidden_positions::hide(&place, place.split('%').next().unwrap_or_default())
+}
+
 /// Parses a position in a newest-first list, such as `1780000000000000 shop/outage-1`. The first
-/// part is a time or sequence number, and the second is a record's key. Clients send a position as
-/// the `continue` parameter to get the next page.
+/// part is a time or sequence number, and the optional second is a record's key. Clients send a
+/// position as the `continue` parameter to get the next page.
 fn newest_place(place: &str) -> Option<(i64, Key)> {
-    let (order, key) = place.split_once(' ')?;
+    let (order, key) = place.split_once(' ').unwrap_or((place, ""));
     Some((order.parse().ok()?, Key::from(key)))
 }
 

@@ -4,6 +4,7 @@ pub(crate) mod answer;
 pub(crate) mod boxed;
 #[cfg(any(test, feature = "fixed-state"))]
 pub(crate) mod fixed_state;
+mod hidden_positions;
 mod items;
 mod listing;
 mod lists;

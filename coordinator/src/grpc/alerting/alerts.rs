@@ -4,7 +4,7 @@ use probity_coordinator_api::with_real_key;
 use probity_core::admission::Change;
 use probity_core::alerting::matchable;
 use probity_core::path_key;
-use probity_proto::credentials::LABEL_MARKER_START;
+use probity_proto::credentials::{LABEL_MARKER_START, hide_in_label};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::{Acknowledge, AddSilence, Applied, EndSilence};
 use probity_rpc::v1::*;
@@ -42,7 +42,8 @@ impl OperatorService {
         // The silence is in force, so a failed query must not turn the reply into an error.
         let warning = unmatched.await.ok().flatten();
         let warning = warning.map(|why| format!("silence {id} matches no alert: {why}"));
-        Ok(SilenceAlertsReply { id, warning: warning.unwrap_or_default() })
+        let warning = hide_in_label(&warning.unwrap_or_default()).into_owned();
+        Ok(SilenceAlertsReply { id, warning })
     }
 
     pub(crate) async fn remove_silence(

@@ -6,8 +6,8 @@
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 
-use probity_chaos::command::{Output, Started};
-use probity_proto::commands::{Commands, join};
+use probity_chaos::command::{Output, Started, shown};
+use probity_proto::commands::Commands;
 use probity_proto::units::format_duration;
 use probity_proto::v1::{FaultReport, FaultState};
 use probity_rpc::v1::{ReportObservedReply, ReportObservedRequest};
@@ -136,7 +136,7 @@ impl<'a> Observer<'a> {
             Ok(command) => command,
             Err(why) => return change(FaultState::Refused, begin, why.to_string()),
         };
-        change(FaultState::Active, begin, format!("`{}`", join(run)));
+        change(FaultState::Active, begin, format!("`{}`", shown(run)));
         let fails = async {
             match timeout(Duration::from_micros(self.timeout_us), command.wait()).await {
                 Ok(Ok(how)) => change(FaultState::Seen, Instant::now(), how),

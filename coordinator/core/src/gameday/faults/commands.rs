@@ -5,6 +5,7 @@
 //! No lease ends such a fault on its host: only the undo does.
 
 use probity_proto::commands::{self, API_SERVER, Commands, OBSERVED_KIND, UNDO_TIMEOUT_US};
+use probity_proto::credentials::{Scope, hide_owned};
 use probity_proto::v1::*;
 
 use crate::gameday::timeline::Event;
@@ -70,7 +71,7 @@ pub(in crate::gameday) fn may_report(state: &State, fault: &FaultRecord, patienc
 
 /// Says what a person must know about a command whose end was never reported.
 pub(in crate::gameday) fn describe_unreported(fault: &FaultRecord) -> String {
-    let undo = commands::join(&commands_of(fault).undo_by);
+    let undo = hide_owned(commands::join(&commands_of(fault).undo_by), Scope::Text);
     let (who, advice) = if is_observed(fault) {
         ("gameday observe", format!("run `{undo}`"))
     } else {

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use probity_proto::commands::{self, Commands};
+use probity_proto::credentials::{Scope, hide};
 use probity_proto::footprint;
 use probity_proto::v1::*;
 
@@ -21,6 +22,7 @@ pub(in crate::gameday) fn find(state: &State, plan: &GameDayPlan) -> Option<Stri
         let is_near = other.namespace == plan.namespace;
         let name = if is_near { &other.name } else { "a game day of another namespace" };
         if let Some(object) = objects(other).intersection(&wanted).next() {
+            let object = hide(object, Scope::Text);
             return Some(format!("{name} already disturbs {object}: wait for its end"));
         }
         let (ours, theirs) = (probes(state, plan), probes(state, other));
