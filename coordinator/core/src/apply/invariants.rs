@@ -414,7 +414,7 @@ fn derived(state: &State, found: &mut Found) {
     found.unless(state.index.same_but_assignments(&index), "R3", || {
         "an index differs from its table".to_owned()
     });
-    found.unless(state.index.grants.matches_tables(state), "R3", || {
+    found.unless(state.index.grants.matches_tables(&state.grants, &state.checks), "R3", || {
         "the index of grants differs from its tables".to_owned()
     });
     let sizes = state.index.assignments();

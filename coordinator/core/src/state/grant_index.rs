@@ -1,6 +1,6 @@
 //! The indexes that keep the cost of a new grant independent of the other grants and checks.
 //!
-//! Both are derived from tables, and never stored. [`State::put_grant`] and [`State::remove_grant`]
+//! Both are derived from tables, and never stored. `State::put_grant` and `State::remove_grant`
 //! update the grants, and `resources/check_sync.rs` updates the checks that lack one.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,8 +9,7 @@ use std::sync::Arc;
 
 use probity_proto::v1::{CheckRecord, GrantRecord};
 
-use super::State;
-use crate::table::{Key, Record, path_key};
+use crate::table::{Key, Record, Table, path_key};
 
 /// A chunk with more grants is split.
 const CHUNK_GRANTS_MAX: usize = 256;
@@ -66,7 +65,7 @@ impl SharedGrants {
         self.chunks.insert(middle, Arc::new(upper));
     }
 
-    fn remove(&mut self, key: &str) {
+    pub(super) fn remove(&mut self, key: &str) {
         let start = self.find_chunk(key);
         let Some(chunk) = self.chunks.get_mut(&start) else { return };
         Arc::make_mut(chunk).remove(key);
@@ -109,23 +108,13 @@ impl GrantIndex {
     }
 
     /// Whether a scan of the tables finds the same.
-    pub(crate) fn matches_tables(&self, state: &State) -> bool {
-        self.all.prefix("").eq(state.grants.iter())
-            && self.lacking == BTreeSet::from_iter(state.checks.iter().flat_map(lacks_of))
-    }
-}
-
-impl State {
-    /// Stores a grant, and indexes it.
-    pub(crate) fn put_grant(&mut self, grant: GrantRecord) {
-        self.index.grants.all.put(grant.clone());
-        self.grants.put(grant);
-    }
-
-    /// Removes a grant from the table and from the index.
-    pub(crate) fn remove_grant(&mut self, key: &str) {
-        self.index.grants.all.remove(key);
-        self.grants.remove(key);
+    pub(crate) fn matches_tables(
+        &self,
+        grants: &Table<GrantRecord>,
+        checks: &Table<CheckRecord>,
+    ) -> bool {
+        self.all.prefix("").eq(grants.iter())
+            && self.lacking == BTreeSet::from_iter(checks.iter().flat_map(lacks_of))
     }
 }
 
@@ -134,6 +123,7 @@ mod tests {
     use probity_proto::key;
 
     use super::*;
+    use crate::state::State;
 
     fn grant(number: usize) -> GrantRecord {
         GrantRecord {
@@ -161,7 +151,7 @@ mod tests {
 
         let all = &state.index.grants.all;
 
-        assert!(state.index.grants.matches_tables(&state));
+        assert!(state.index.grants.matches_tables(&state.grants, &state.checks));
         for secret in ["a", "key-0", "key-1", "key-2", "key-4", "z"] {
             let prefix = key::prefix(&["shop", secret]);
             assert!(all.prefix(&prefix).eq(state.grants.prefix(&prefix)), "{secret}");

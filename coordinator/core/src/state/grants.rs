@@ -99,3 +99,17 @@ impl<'s> Grants<'s> {
         found.unwrap_or(Standing::NotGiven)
     }
 }
+
+impl State {
+    /// Stores a grant, and indexes it.
+    pub(crate) fn put_grant(&mut self, grant: GrantRecord) {
+        self.index.grants.all.put(grant.clone());
+        self.grants.put(grant);
+    }
+
+    /// Removes a grant from the table and from the index.
+    pub(crate) fn remove_grant(&mut self, key: &str) {
+        self.index.grants.all.remove(key);
+        self.grants.remove(key);
+    }
+}

@@ -1,8 +1,8 @@
 //! Finds the routes that match an alert without a scan of all routes.
 //!
 //! A route matches labels by equality. The routes of 500 teams differ in the values of their
-//! labels, but share a few sets of names, such as `team` and `severity, team`. So a search makes one
-//! lookup for each set of names.
+//! labels, but share a few sets of names, such as `team` and `severity, team`. So a search makes
+//! one lookup for each set of names.
 
 use std::collections::{BTreeMap, BTreeSet};
 

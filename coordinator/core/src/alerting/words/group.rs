@@ -5,23 +5,12 @@ use std::collections::BTreeSet;
 use probity_proto::v1::alert_evidence::Problem;
 use probity_proto::v1::*;
 
+use super::failing::is_failing;
 use super::problem;
 use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::outages::ending;
-use crate::alerting::outages::outage::{self, Outage, Status};
+use crate::alerting::outages::outage;
 use crate::state::State;
-
-/// Whether the latest runs of a burn alert are good, but too few to prove a recovery.
-pub(super) fn seems_over(episode: &EpisodeRecord, outage: &Outage) -> bool {
-    let fired = episode.evidence.as_ref().and_then(|evidence| evidence.problem.as_ref());
-    matches!(fired, Some(Problem::Burn(burn)) if burn.unit() == CountUnit::Runs)
-        && outage.awaits_confirmation
-}
-
-/// Whether the runs of an episode fail now.
-pub(super) fn is_failing(episode: &EpisodeRecord, outage: &Outage) -> bool {
-    outage.status == Status::Failing && !seems_over(episode, outage)
-}
 
 /// Names what still fails in the incident of a resolved episode. Without that, the newest message
 /// of a chat would say that all is well.

@@ -12,6 +12,7 @@ mod doubt;
 mod down;
 pub mod extent;
 mod fact;
+mod failing;
 mod finding;
 mod group;
 mod mark;
@@ -37,7 +38,7 @@ use crate::alerting::conditions::evidence;
 use crate::alerting::outages::outage::{self, Outage, Status, Story};
 use crate::state::State;
 pub use fact::{Fact, FactKind};
-use group::{is_failing, seems_over};
+use failing::{is_failing, seems_over};
 pub use group::{predicate, still_failing};
 pub use mark::marked;
 pub use problem::{DISPLAY_NAME, since_us, subject};
@@ -140,7 +141,11 @@ pub fn in_time_zone(state: &State, episode: &EpisodeRecord, zone: LocalTime<'_>)
         if let Some(title) = say_unrepaired(&mut words, episode) {
             own.entry(SUMMARY.to_owned()).and_modify(|summary| *summary = title);
         }
-        receivers::say_ended(&mut words, episode);
+        if let Some((word, title)) = receivers::describe_end(episode) {
+            words.heading = format!("{word}: {title}");
+            words.headline.clone_from(&title);
+            words.summary = title;
+        }
     }
     if episode.rehearsal.is_some() {
         own.remove(SUMMARY);

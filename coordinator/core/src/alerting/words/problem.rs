@@ -10,7 +10,7 @@ use probity_proto::v1::alert_evidence::{
 };
 use probity_proto::v1::*;
 
-use super::group::is_failing;
+use super::failing::is_failing;
 use super::parts::{Parts, reasons};
 use super::{clock, copies, doubt, down, overload, warning, zones};
 use crate::alerting::alerts::catalog::ALL_RECEIVERS;

@@ -4,23 +4,16 @@
 use probity_proto::v1::alert_evidence::Problem;
 use probity_proto::v1::{Ending, EpisodeRecord, LostPages};
 
-use super::Words;
 use crate::alerting::HasSource;
 use crate::alerting::alerts::failure::HasFailure;
 
-/// Rewrites the titles of such an alert that has resolved. Other alerts keep theirs.
-pub(super) fn say_ended(words: &mut Words, episode: &EpisodeRecord) {
+/// The first word and the title of such an alert that has resolved. `None` for other alerts.
+pub(super) fn describe_end(episode: &EpisodeRecord) -> Option<(&'static str, String)> {
     let problem = episode.evidence.as_ref().and_then(|evidence| evidence.problem.as_ref());
-    let (word, title) = if let Some(Problem::LostPages(lost)) = problem {
-        end_of_lost_pages(episode, lost)
-    } else if matches!(problem, Some(Problem::UnroutedPages(_))) {
-        end_of_unrouted_pages(episode)
-    } else {
-        return;
-    };
-    words.heading = format!("{word}: {title}");
-    words.headline.clone_from(&title);
-    words.summary = title;
+    if let Some(Problem::LostPages(lost)) = problem {
+        return Some(end_of_lost_pages(episode, lost));
+    }
+    matches!(problem, Some(Problem::UnroutedPages(_))).then(|| end_of_unrouted_pages(episode))
 }
 
 fn end_of_lost_pages(episode: &EpisodeRecord, lost: &LostPages) -> (&'static str, String) {
