@@ -86,6 +86,10 @@ fn run(world: &mut World, seconds: i64, reason: Reason) {
 
 /// Attempts each notification that is due at one receiver.
 fn attempt(world: &mut World, receiver: &str, response: Response) {
+    attempt_some(world, receiver, response, usize::MAX);
+}
+
+fn attempt_some(world: &mut World, receiver: &str, response: Response, count: usize) {
     let at_us = world.time_us;
     let result = |row: &OutboxRecord| EffectDone {
         episode: row.episode.clone(),
@@ -99,7 +103,8 @@ fn attempt(world: &mut World, receiver: &str, response: Response) {
         ..EffectDone::default()
     };
     let rows = world.state.outbox.iter().filter(|row| row.receiver == receiver);
-    let done: Vec<EffectDone> = rows.filter(|row| outbox::due(row, at_us)).map(result).collect();
+    let done: Vec<EffectDone> =
+        rows.filter(|row| outbox::due(row, at_us)).take(count).map(result).collect();
     assert!(!done.is_empty(), "nothing is due at {receiver}");
     world.apply(Op::EffectsDone(EffectsDone { done }));
 }
@@ -121,6 +126,31 @@ fn reports(world: &World) -> Vec<String> {
 }
 
 const NO_REPORT: [&str; 0] = [];
+
+#[test]
+fn page_that_waits_for_its_retry_at_a_working_receiver_is_not_lost() {
+    let mut world = outage(&["pager"]);
+    attempt(&mut world, "pager", Response::Fails);
+    run(&mut world, 100, Reason::ConnectRefused);
+    attempt_some(&mut world, "pager", Response::Accepts, 1);
+
+    run(&mut world, 30, Reason::ConnectRefused);
+    assert_eq!(reports(&world), NO_REPORT);
+
+    attempt(&mut world, "pager", Response::Fails);
+    assert_eq!(reports(&world), ["pager: page to chat"]);
+}
+
+#[test]
+fn pages_that_wait_behind_a_failed_one_are_lost_too() {
+    let mut world = outage(&["pager"]);
+    attempt_some(&mut world, "pager", Response::Fails, 1);
+
+    run(&mut world, 120, Reason::ConnectRefused);
+
+    let summary = &world.texts(open_reports(&world)[0])["summary"];
+    assert!(summary.starts_with("2 pages did not reach"), "{summary}");
+}
 
 #[test]
 fn unconfirmed_pages_cause_one_page_after_two_minutes() {

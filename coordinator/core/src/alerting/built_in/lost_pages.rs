@@ -10,7 +10,7 @@
 //! minutes of a page end, and the pages of a receiver that already has its alert set no timer.
 //! While the alert is a page, a command that has planned the namespace's pages reads its episodes.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use probity_proto::times::MINUTE_US;
 use probity_proto::v1::alert_evidence::Problem;
@@ -70,10 +70,42 @@ pub(crate) fn on_effects_done(state: &mut State, done: &[EffectDone]) {
 pub(crate) fn report_due(state: &mut State) {
     let Some(timer_us) = next_deadline(state).filter(|at_us| *at_us <= state.now()) else { return };
     state.meta_mut().lost_pages_due_at_us = 0;
-    // An older failure has set no timer, and its receiver may have worked since.
-    let rows = state.outbox.iter().filter(|row| limit_us(row) >= timer_us);
-    let losses = rows.filter_map(|row| find_loss(state, row)).collect();
+    let mut accepted_us: BTreeMap<(&str, &str), i64> = BTreeMap::new();
+    for row in state.outbox.iter().filter(|row| row.last_error.is_empty()) {
+        let latest_us = accepted_us.entry((&row.namespace, &row.receiver)).or_default();
+        *latest_us = row.delivered_at_us.max(*latest_us);
+    }
+    // If the receiver has worked since a failure, the next attempt at that page decides.
+    let has_worked = |row: &OutboxRecord| {
+        let latest_us = accepted_us.get(&(row.namespace.as_str(), row.receiver.as_str()));
+        row.next_attempt_at_us != 0 && latest_us.is_some_and(|at_us| *at_us > row.attempted_at_us)
+    };
+    // An older failure has set no timer.
+    let rows = state.outbox.iter().filter(|row| limit_us(row) >= timer_us && !has_worked(row));
+    let mut losses = Vec::from_iter(rows.filter_map(|row| find_loss(state, row)));
+    losses.extend(find_queued(state, &losses));
     report_all(state, losses);
+}
+
+/// The pages that have had no attempt, and wait for a receiver whose other pages count as lost now.
+/// After a `Retry-After`, these are nearly all.
+fn find_queued(state: &State, losses: &[Loss]) -> Vec<Loss> {
+    let due = losses.iter().filter(|loss| loss.due_us <= state.now());
+    let failed = BTreeMap::from_iter(due.map(|l| ((&l.row.namespace, &l.row.receiver), &l.row)));
+    let loss = |row: &OutboxRecord| {
+        let failed = failed.get(&(&row.namespace, &row.receiver))?;
+        if failed.delivered_revision != 0 || !awaits_first_attempt(row) {
+            return None;
+        }
+        let row = OutboxRecord {
+            attempts: failed.attempts,
+            undelivered_since_us: failed.undelivered_since_us,
+            last_error: failed.last_error.clone(),
+            ..row.clone()
+        };
+        find_loss(state, &row)
+    };
+    state.outbox.iter().filter_map(loss).collect()
 }
 
 /// Replaces each page of these namespaces with a ticket, if the failures that it reports are over.
