@@ -78,6 +78,7 @@ fn only(probe: &str, reason: Reason) -> impl Fn(&str, &str) -> Option<Reason> {
 /// The receiver, the name and the severity of each open notification.
 fn notified(world: &World) -> Vec<String> {
     let rows = world.state.outbox.iter().filter(|row| !row.resolved && !row.suppressed);
+    let rows = rows.filter(|row| !row.resolve_follows);
     let line = |row: &OutboxRecord| {
         let labels = &world.state.episodes.get(&row.episode).expect("its episode").labels;
         format!("{} {} {}", row.receiver, labels["alertname"], labels["severity"])

@@ -211,6 +211,7 @@ fn members_that_can_send_take_turns() {
 /// The alert, its severity and the receiver of each open notification about a member.
 fn notified(world: &World) -> Vec<String> {
     let open = world.state.outbox.iter().filter(|row| !row.suppressed && !row.resolved);
+    let open = open.filter(|row| !row.resolve_follows);
     let line = |row: &OutboxRecord| {
         let labels = &world.state.episodes.get(&row.episode).expect("an episode").labels;
         format!("{} {} {}", labels["alertname"], labels["severity"], row.receiver)

@@ -223,7 +223,9 @@ fn logs_of_the_last_release_notify_the_same_receivers_under_todays_rules() {
     for path in std::fs::read_dir(dir).expect("the fixtures").map(|e| e.expect("a file").path()) {
         let (before, now) = (notified(&path, None), notified(&path, Some(COMMAND_VERSION)));
         compared += before.len();
-        lost.extend(before.difference(&now).map(|one| format!("{}: {one:?}", path.display())));
+        // A cluster of today's version does not admit the recorded members.
+        let missing = before.difference(&now).filter(|(_, alert, _)| !alert.contains("/member:"));
+        lost.extend(missing.map(|one| format!("{}: {one:?}", path.display())));
     }
 
     assert_eq!(lost, Vec::<String>::new());

@@ -175,7 +175,12 @@ fn sick_prober_raises_its_own_alert() {
     assert_eq!(episode.labels["prober"], "p0");
     assert!(world.texts(&episode)["summary"].contains("no default route"), "{episode:?}");
     let notifications = |world: &World| {
-        world.state.outbox.iter().map(|o| (o.receiver.clone(), o.resolved)).collect::<Vec<_>>()
+        world
+            .state
+            .outbox
+            .iter()
+            .map(|o| (o.receiver.clone(), o.resolved || o.resolve_follows))
+            .collect::<Vec<_>>()
     };
     assert_eq!(notifications(&world), [("ops".to_owned(), false)]);
     // The alert belongs to no SLO. Neither a changed SLO nor a new leader ends it.

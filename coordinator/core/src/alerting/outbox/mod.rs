@@ -166,20 +166,25 @@ pub(crate) fn end(state: &mut State, key: &str) {
     let stage = Stage::of(row);
     let fires_first = stage == Stage::Firing && row.delivered_revision == 0 && !row.given_up;
     let is_handed_over = episode.ending() == Ending::Replaced && row.route.is_empty();
-    let is_queued = state.follows(Rule::QueuedAlertsArrive)
-        && episode.ending() == Ending::Recovered
-        && undelivered::is_only_queued(row);
     let transition = match routes::audience(state, &row.namespace, &row.receiver) {
         _ if stage.has_ended() => return,
         Some(Audience::Pager) if fires_first => Transition::EndUnconfirmed,
         Some(Audience::Readers) if is_handed_over => Transition::HandOver,
         Some(Audience::Pager | Audience::Readers) => Transition::End,
         _ if episode.is_budget_recovering() => return,
-        Some(Audience::Webhook) if fires_first && is_queued => Transition::EndUnconfirmed,
+        _ if fires_first && waits_in_queue(state, row, episode) => Transition::EndUnconfirmed,
         _ => Transition::End,
     };
     advance(state, key, transition);
     await_plan(state, key);
+}
+
+/// Whether a webhook lacks an alert that has resolved only because its turn has not come.
+pub(crate) fn waits_in_queue(state: &State, row: &OutboxRecord, episode: &EpisodeRecord) -> bool {
+    state.follows(Rule::QueuedAlertsArrive)
+        && episode.ending() == Ending::Recovered
+        && undelivered::is_only_queued(row)
+        && routes::audience(state, &row.namespace, &row.receiver) == Some(Audience::Webhook)
 }
 
 /// Holds back the resolve of a page, because `pages/` can decide about it in a later command.

@@ -73,7 +73,8 @@ enum Next {
     Send,
     Hold,
     End,
-    /// A pager that could not be reached gets the alert and its end together.
+    /// A pager that could not be reached, or a webhook with a long queue, gets the alert and its
+    /// end together.
     EndAfterFiring,
     /// The same, but another alert tells the pager of this key.
     EndUnsent,
@@ -129,13 +130,15 @@ fn next<'a>(state: &'a State, row: &'a OutboxRecord, shown: &OnceCell<Pages<'a>>
         // `resolves.rs` decides whether it is reported as over.
         return None;
     }
-    let is_unnotified = audience == Some(Audience::Pager)
+    let is_pager = audience == Some(Audience::Pager);
+    let is_unnotified = (is_pager || outbox::waits_in_queue(state, row, episode))
         && row.delivered_revision == 0
         && row.offered
         && !row.given_up
         && holds::of_episode(state, episode).is_empty();
     let shown = || shown.get_or_init(|| shown_pages(state, &row.namespace));
     Some(match is_unnotified {
+        true if !is_pager => Next::EndAfterFiring,
         true if episode.awaits_outage_end() => Next::Hold,
         true if shown().contains(&(&row.receiver, row.group)) => Next::EndUnsent,
         true => Next::EndAfterFiring,
