@@ -346,10 +346,10 @@ impl<R: Record> Table<R> {
         self.journal.end()
     }
 
-    /// The records that were added or changed after `position`, some of them repeatedly. `None` if
-    /// the table no longer remembers all of them.
-    pub fn changed_since(&self, position: u64) -> Option<impl Iterator<Item = &R>> {
-        Some(self.journal.since(position)?.filter_map(|id| self.record_at(id)))
+    /// For each addition or change after `position`, its record as it is now, unless that was
+    /// removed. `None` if the table no longer remembers all of these changes.
+    pub fn changed_since(&self, position: u64) -> Option<impl Iterator<Item = Option<&R>>> {
+        Some(self.journal.since(position)?.map(|id| self.record_at(id)))
     }
 
     /// About `count` records from all parts of the table, or all of a smaller table. Members can

@@ -3,7 +3,7 @@
 
 use probity_core::alerting::outbox;
 use probity_core::alerting::stage::Stage;
-use probity_core::alerting::words::extent;
+use probity_core::alerting::words::extent::Counter;
 use probity_core::{assign, invariants};
 use probity_proto::v1::command::Op;
 use probity_proto::v1::receiver_spec::Receiver;
@@ -109,6 +109,13 @@ fn deliver(world: &mut World, receiver: &str) -> Vec<OutboxRecord> {
     rows
 }
 
+/// The number in the title of a message.
+fn subjects(world: &World, row: &OutboxRecord) -> Option<usize> {
+    let episode = world.state.episodes.get(&row.episode)?;
+    let extent = Counter::new(&world.state, episode).count(&world.state, row, episode, || true)?;
+    Some(extent.subjects)
+}
+
 fn allocations(work: impl FnOnce()) -> u64 {
     allocation_counter::measure(work).count_total
 }
@@ -167,8 +174,7 @@ fn storm_reaches_each_receiver_and_is_one_page() {
     assert_eq!(deliver(&mut world, "chat").len(), STORM);
     let paged = deliver(&mut world, "pager");
     assert_eq!(paged.iter().filter(|row| row.group == paged[0].group).count(), STORM);
-    let episode = world.state.episodes.get(&paged[0].episode).expect("an episode");
-    assert_eq!(extent::of(&world.state, &paged[0], episode).subjects, STORM);
+    assert_eq!(subjects(&world, &paged[0]), Some(STORM));
     assert_eq!(invariants::check(&world.state), []);
 }
 
@@ -208,7 +214,7 @@ fn later_incident_pages_within_half_a_second_during_a_storm() {
     assert_eq!(paged.len(), 1);
     let episode = world.state.episodes.get(&paged[0].episode).expect("an episode");
     assert_eq!(paged[0].group, episode.number, "it has a key of its own");
-    assert_eq!(extent::of(&world.state, &paged[0], episode).subjects, 1);
+    assert_eq!(subjects(&world, &paged[0]), Some(1));
 }
 
 #[test]

@@ -1,8 +1,8 @@
 //! The queue of each receiver: an index of the outbox, in the memory of the leader.
 //!
 //! The backlog follows the journal of the outbox, so a round of the notifier costs what has changed
-//! and what it sends. It only chooses the rows from which `queue.rs` makes messages. Each chosen row
-//! is read from the state again, so an outdated entry sends nothing.
+//! and what it sends. It only chooses the rows from which `queue.rs` makes messages. Each chosen
+//! row is read from the state again, so an outdated entry sends nothing.
 //!
 //! A storm must not delay another page. So the first alerts of each incident go before the rest of
 //! a large one. In that rest, the probes and SLOs take turns, and the newest alert goes first.
@@ -11,13 +11,14 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::Hash;
 
+use probity_coordinator_api::TimeSlice;
 use probity_core::alerting::outbox::{self, undelivered};
 use probity_core::alerting::{firings, incidents};
 use probity_core::{Key, Record, State};
 use probity_proto::severity;
 use probity_proto::v1::{Notice, OutboxRecord};
 
-use super::deliveries::{DeliveriesInProgress, receiver_of};
+use super::deliveries::{DeliveriesInProgress, receiver_of, subject_names};
 use super::notifications;
 use super::queue::{DIGEST_ALERTS_MAX, Due};
 use super::reachability::ReceiverName;
@@ -27,6 +28,8 @@ use super::receivers::{Habits, kind};
 const FIRST_OF_INCIDENT: usize = 32;
 /// A notification keeps its place for this many failures. Behind a storm, it would count as lost.
 const FAILURES_IN_PLACE: u32 = 2;
+/// A quiet cluster keeps 500 episodes, each with a few rows.
+const LARGE_OUTBOX_ROWS: usize = 3_000;
 
 /// News goes before repeats, and before what keeps failing. Then firing goes before resolved, and
 /// pages before tickets.
@@ -59,6 +62,10 @@ struct Entry {
     number: u64,
     incident: u64,
     source: String,
+    /// The alert and the group, which have one message at a time.
+    subjects: Vec<String>,
+    /// Whether the row can share its message with any number of others.
+    is_grouped: bool,
 }
 
 impl Entry {
@@ -83,6 +90,8 @@ impl Entry {
             number: episode.number,
             incident: incidents::current_number(episode),
             source: notifications::source(episode),
+            subjects: subject_names(row).collect(),
+            is_grouped: row.group != 0,
         })
     }
 }
@@ -161,17 +170,33 @@ impl Queue {
         self.entries.len() - self.later.len()
     }
 
-    /// The keys of the due rows in their order, at most `each_max` of each class.
-    fn front(&self, each_max: usize) -> impl Iterator<Item = &Key> {
-        self.due.values().flat_map(move |class| class.iter().take(each_max)).map(|(_, key)| key)
+    /// The keys of enough due rows for `room` messages, in their order.
+    fn front(&self, mut room: usize, is_in_progress: impl Fn(&[String]) -> bool) -> Vec<Key> {
+        let mut keys = Vec::new();
+        for (_, key) in self.due.values().flat_map(|class| class.iter().take(DIGEST_ALERTS_MAX)) {
+            if room == 0 {
+                break;
+            }
+            let Some((entry, _)) = self.entries.get(key) else { continue };
+            if !is_in_progress(&entry.subjects) {
+                room -= usize::from(!entry.is_grouped);
+                keys.push(key.clone());
+            }
+        }
+        keys
     }
 }
 
 /// The rows from which the next messages to a receiver are made.
+#[derive(Debug)]
 pub(super) struct Front {
     pub(super) receiver: ReceiverName,
-    pub(super) habits: Habits,
-    pub(super) due: Vec<Due>,
+    /// The keys of the chosen rows that are not read yet.
+    unread: Vec<Key>,
+    /// Known once a row is read.
+    pub(super) habits: Option<Habits>,
+    /// By the ids of their episodes.
+    pub(super) due: BTreeMap<String, Due>,
     /// How many rows of the receiver are due in all.
     pub(super) length: usize,
 }
@@ -182,15 +207,22 @@ pub(super) struct Backlog {
     /// How far the journal of the outbox was read.
     position: u64,
     resource_revision: u64,
+    outbox_rows: usize,
     queues: BTreeMap<ReceiverName, Queue>,
     /// The rows that stay due although their receiver was deleted. A new one can take them over.
     orphans: BTreeSet<Key>,
+    /// Whether the journal has forgotten changes that were not read yet.
+    pub(super) has_gap: bool,
+    /// The result of [`Backlog::choose`] and [`Backlog::read_chosen`], for this time.
+    pub(super) fronts: Vec<Front>,
+    chosen_at_us: i64,
 }
 
 impl Backlog {
     /// Follows the outbox from now on. The caller then passes each row to [`Backlog::see`].
     pub(super) fn follow_from(&mut self, state: &State) {
         self.position = state.outbox.journal_end();
+        self.has_gap = false;
     }
 
     /// Brings the entry of one row up to date.
@@ -203,11 +235,20 @@ impl Backlog {
         self.queues.entry(receiver_of(row)).or_default().set(row.key(), entry);
     }
 
-    /// Reads the changes of the outbox. Returns `false` if they are too many for its journal.
-    pub(super) fn catch_up(&mut self, state: &State) -> bool {
-        let Some(changed) = state.outbox.changed_since(self.position) else { return false };
-        changed.for_each(|row| self.see(state, row));
-        self.follow_from(state);
+    /// Reads the changes of the outbox until the time slice ends. Returns whether none is left.
+    pub(super) fn catch_up(&mut self, state: &State, turn: &TimeSlice) -> bool {
+        let Some(changes) = state.outbox.changed_since(self.position) else {
+            self.has_gap = true;
+            return true;
+        };
+        for row in changes {
+            self.position += 1;
+            row.into_iter().for_each(|row| self.see(state, row));
+            if !turn.has_time() {
+                return false;
+            }
+        }
+        self.outbox_rows = state.outbox.len();
         let revision = state.meta().resource_revision;
         if std::mem::replace(&mut self.resource_revision, revision) != revision {
             let orphans = std::mem::take(&mut self.orphans);
@@ -217,6 +258,11 @@ impl Backlog {
         true
     }
 
+    /// Whether the outbox has the rows of a storm, even if the receivers keep up with it.
+    pub(super) fn is_large(&self) -> bool {
+        self.outbox_rows > LARGE_OUTBOX_ROWS
+    }
+
     /// Leaves a receiver out until this time.
     pub(super) fn rest(&mut self, receiver: &ReceiverName, until_us: i64) {
         if let Some(queue) = self.queues.get_mut(receiver) {
@@ -224,72 +270,66 @@ impl Backlog {
         }
     }
 
-    /// The first due rows of each receiver that can take a message.
-    pub(super) fn fronts(
-        &mut self,
-        state: &State,
-        in_progress: &DeliveriesInProgress,
-        now_us: i64,
-    ) -> Vec<Front> {
+    /// Chooses the first due rows of each receiver that can take a message. Returns whether any is.
+    pub(super) fn choose(&mut self, in_progress: &DeliveriesInProgress, now_us: i64) -> bool {
         self.queues.retain(|_, queue| !queue.entries.is_empty());
-        let mut fronts = Vec::new();
+        self.fronts.clear();
+        self.chosen_at_us = now_us;
         for (receiver, queue) in &mut self.queues {
             queue.advance(now_us);
-            if queue.due_count() == 0 || queue.rests_until_us > now_us {
+            let length = queue.due_count();
+            if length == 0 || queue.rests_until_us > now_us {
                 continue;
             }
-            let (rows, gone) = choose(state, queue, in_progress, in_progress.room(receiver));
-            for key in gone {
-                self.orphans.extend(state.outbox.get(&key).map(Record::key));
-                queue.set(key, None);
+            let room = in_progress.room(receiver) * in_progress.lane_length(receiver);
+            let unread = queue.front(room, |subjects| in_progress.has_any(receiver, subjects));
+            if !unread.is_empty() {
+                let (receiver, due) = (receiver.clone(), BTreeMap::new());
+                self.fronts.push(Front { receiver, unread, habits: None, due, length });
             }
-            let to = rows.first().and_then(|row| notifications::destination(state, row));
-            let Some((to, _)) = to else { continue };
-            fronts.push(Front {
-                receiver: receiver.clone(),
-                habits: kind(to).habits(),
-                due: with_earlier_firings(state, rows, now_us),
-                length: queue.due_count(),
-            });
         }
-        fronts
+        !self.fronts.is_empty()
+    }
+
+    /// Reads the chosen rows until the time slice ends. Returns whether none is left.
+    pub(super) fn read_chosen(&mut self, state: &State, turn: &TimeSlice) -> bool {
+        for front in &mut self.fronts {
+            while let Some(key) = front.unread.pop() {
+                let row = state.outbox.get(&key);
+                match row.and_then(|row| Some((row, notifications::destination(state, row)?.0))) {
+                    Some((row, to)) => {
+                        front.habits = Some(kind(to).habits());
+                        front.add_alert(state, row, self.chosen_at_us);
+                    }
+                    None => {
+                        self.orphans.extend(row.map(Record::key));
+                        if let Some(queue) = self.queues.get_mut(&front.receiver) {
+                            queue.set(key, None);
+                        }
+                    }
+                }
+                if !turn.has_time() {
+                    return false;
+                }
+            }
+        }
+        true
     }
 }
 
-/// Returns enough rows for `room` messages, and the keys of the entries that cannot be sent.
-fn choose<'a>(
-    state: &'a State,
-    queue: &Queue,
-    in_progress: &DeliveriesInProgress,
-    mut room: usize,
-) -> (Vec<&'a OutboxRecord>, Vec<Key>) {
-    let (mut rows, mut gone) = (Vec::new(), Vec::new());
-    for key in queue.front(DIGEST_ALERTS_MAX) {
-        if room == 0 {
-            break;
-        }
-        let found = state.outbox.get(key);
-        match found.and_then(|row| Some((row, notifications::destination(state, row)?.0))) {
-            Some((row, _)) if in_progress.has(row) => {}
-            Some((row, to)) => {
-                // Any number of rows for people can share a message.
-                let is_single = row.group == 0 && kind(to).habits().budget.is_none();
-                room -= usize::from(is_single);
-                rows.push(row);
+impl Front {
+    /// Adds all due rows about the alert of `row`, because its firings keep their order.
+    fn add_alert(&mut self, state: &State, row: &OutboxRecord, now_us: i64) {
+        for (row, _) in firings::of_same_alert(state, row) {
+            if outbox::due(row, now_us)
+                && !self.due.contains_key(&row.episode)
+                && undelivered::has_destination(state, row)
+            {
+                self.due
+                    .extend(notifications::due(state, row).map(|due| (row.episode.clone(), due)));
             }
-            None => gone.push(key.clone()),
         }
     }
-    (rows, gone)
-}
-
-/// Describes the rows. Adds the due rows of the same alerts, because these keep their order.
-fn with_earlier_firings(state: &State, rows: Vec<&OutboxRecord>, now_us: i64) -> Vec<Due> {
-    let all = rows.into_iter().flat_map(|row| firings::of_same_alert(state, row).map(|(r, _)| r));
-    let due =
-        all.filter(|row| outbox::due(row, now_us) && undelivered::has_destination(state, row));
-    let by_episode = BTreeMap::from_iter(due.map(|row| (&row.episode, row)));
-    by_episode.into_values().filter_map(|row| notifications::due(state, row)).collect()
 }
 
 #[cfg(test)]

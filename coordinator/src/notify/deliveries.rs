@@ -16,6 +16,12 @@ const RECEIVER_MAX: usize = 32;
 /// receivers that are slow or hang always leave most slots to the others.
 const FREE_PER_MESSAGE: usize = 8;
 
+/// A receiver that has just responded within this time gets longer lanes (`lanes.rs`). A whole
+/// lane must fit into a second, or its last messages were read in vain.
+const QUICK: Duration = Duration::from_millis(120);
+const QUICK_FOR: Duration = Duration::from_secs(5);
+const QUICK_LANE_LENGTH: usize = 8;
+
 /// The number of slots for concurrent messages, in all and in one namespace. The hanging receivers
 /// of one namespace must not delay other namespaces.
 fn slots() -> (usize, usize) {
@@ -40,6 +46,8 @@ struct Deliveries {
     pauses: HashMap<ReceiverName, Instant>,
     /// When the usual gap after the last message ends, for each chat. Tests wait for it.
     gaps: HashMap<ReceiverName, Instant>,
+    /// Until when each receiver counts as quick.
+    quick: HashMap<ReceiverName, Instant>,
 }
 
 impl Deliveries {
@@ -65,8 +73,13 @@ impl DeliveriesInProgress {
 
     /// Whether a message about the alert or the group of `row` is in progress.
     pub(super) fn has(&self, row: &OutboxRecord) -> bool {
+        self.has_any(&receiver_of(row), &Vec::from_iter(subject_names(row)))
+    }
+
+    /// Like `has`, for the result of [`subject_names`].
+    pub(super) fn has_any(&self, receiver: &ReceiverName, names: &[String]) -> bool {
         let all = self.lock();
-        subjects(row).any(|subject| all.alerts.contains(&subject))
+        names.iter().any(|name| all.alerts.contains(&(receiver.clone(), name.clone())))
     }
 
     /// How many messages a receiver may begin now.
@@ -88,6 +101,44 @@ impl DeliveriesInProgress {
         self.register(alerts)
     }
 
+    /// Like `begin`, for a message that waits for the slot of another one.
+    pub(super) fn queue<'a>(
+        &self,
+        rows: impl IntoIterator<Item = &'a OutboxRecord>,
+    ) -> Option<InProgress> {
+        let alerts: Vec<(ReceiverName, String)> = rows.into_iter().flat_map(subjects).collect();
+        let mut all = self.lock();
+        if alerts.iter().any(|alert| all.alerts.contains(alert)) {
+            return None;
+        }
+        Some(self.add(&mut all, None, alerts))
+    }
+
+    fn add(
+        &self,
+        all: &mut Deliveries,
+        slot: Option<ReceiverName>,
+        alerts: Vec<(ReceiverName, String)>,
+    ) -> InProgress {
+        all.messages.extend(slot.clone());
+        all.alerts.extend(alerts.iter().cloned());
+        all.last_number += 1;
+        let number = all.last_number;
+        InProgress { all: self.clone(), number, receiver: slot, alerts, is_in_storm: false }
+    }
+
+    /// Notes how long a receiver took to accept a message. A failure took for ever.
+    pub(super) fn record_response(&self, receiver: ReceiverName, took: Duration) {
+        let time = if took < QUICK { QUICK_FOR } else { Duration::ZERO };
+        self.lock().quick.insert(receiver, Instant::now() + time);
+    }
+
+    /// How many messages of one round may use each slot of a receiver.
+    pub(super) fn lane_length(&self, receiver: &ReceiverName) -> usize {
+        let until = self.lock().quick.get(receiver).copied();
+        if time_left(until).is_zero() { 1 } else { QUICK_LANE_LENGTH }
+    }
+
     /// Registers a test after the current gap. In an outage, the next gap can follow at once.
     pub(super) async fn begin_test(&self, row: &OutboxRecord) -> Option<InProgress> {
         tokio::time::sleep(self.gap_left(&receiver_of(row))).await;
@@ -100,23 +151,14 @@ impl DeliveriesInProgress {
         let now = Instant::now();
         all.pauses.retain(|_, until| *until > now);
         all.gaps.retain(|_, until| *until > now);
+        all.quick.retain(|_, until| *until > now);
         if all.room(&receiver) == 0
             || all.pauses.contains_key(&receiver)
             || alerts.iter().any(|alert| all.alerts.contains(alert))
         {
             return None;
         }
-        all.messages.push(receiver.clone());
-        all.alerts.extend(alerts.iter().cloned());
-        all.last_number += 1;
-        let number = all.last_number;
-        Some(InProgress {
-            all: self.clone(),
-            number,
-            receiver: Some(receiver),
-            alerts,
-            is_in_storm: false,
-        })
+        Some(self.add(&mut all, Some(receiver), alerts))
     }
 
     /// Whether an attempt has outlasted all its time limits.
@@ -156,9 +198,13 @@ fn time_left(until: Option<Instant>) -> Duration {
 }
 
 /// The alert of a row, and its group.
-fn subjects(row: &OutboxRecord) -> impl Iterator<Item = (ReceiverName, String)> {
+pub(super) fn subject_names(row: &OutboxRecord) -> impl Iterator<Item = String> {
     let group = (row.group != 0).then(|| format!("#{}", row.group));
-    std::iter::once(alert_of(row).to_owned()).chain(group).map(|name| (receiver_of(row), name))
+    std::iter::once(alert_of(row).to_owned()).chain(group)
+}
+
+fn subjects(row: &OutboxRecord) -> impl Iterator<Item = (ReceiverName, String)> {
+    subject_names(row).map(|name| (receiver_of(row), name))
 }
 
 pub(super) fn receiver_of(row: &OutboxRecord) -> ReceiverName {
@@ -170,10 +216,10 @@ pub(super) fn receiver_of(row: &OutboxRecord) -> ReceiverName {
 pub(super) struct InProgress {
     all: DeliveriesInProgress,
     number: u64,
-    /// `None` once the receiver has answered.
+    /// The receiver whose slot the message has. `None` before its turn, and after the response.
     receiver: Option<ReceiverName>,
     alerts: Vec<(ReceiverName, String)>,
-    /// Whether the receiver has a long queue.
+    /// Whether many messages follow.
     pub(super) is_in_storm: bool,
 }
 
@@ -181,6 +227,16 @@ impl InProgress {
     /// Says how long the attempt can take at most.
     pub(super) fn allow(&self, time: Duration) {
         self.all.lock().deadlines.insert(self.number, Instant::now() + time);
+    }
+
+    /// Gives the slot to the next message of its lane, unless the receiver needs a pause.
+    pub(super) fn pass_slot(&mut self, next: &mut InProgress) -> bool {
+        if self.receiver.as_ref().is_none_or(|to| !self.all.pause_left(to).is_zero()) {
+            return false;
+        }
+        self.all.lock().deadlines.remove(&self.number);
+        next.receiver = self.receiver.take();
+        true
     }
 
     /// Makes room for the receiver's next message. The alerts stay in progress until the outcome is
@@ -254,6 +310,23 @@ mod tests {
         let mut all: Vec<InProgress> = (0..100).filter_map(begin).collect();
         all[0].answered();
         assert!(begin(0).is_none() && begin(100).is_some());
+    }
+
+    #[test]
+    fn lane_keeps_one_slot_and_ends_at_a_pause() {
+        let deliveries = DeliveriesInProgress::default();
+        let rows = [1, 2, 3].map(|episode| row("shop", "hook", episode, 1));
+        let (name, free) = (receiver_of(&rows[0]), deliveries.room(&receiver_of(&rows[0])));
+        let mut first = deliveries.begin([&rows[0]]).expect("a slot");
+        let [mut second, mut third] = [1, 2].map(|n| deliveries.queue([&rows[n]]).expect("room"));
+        assert!(deliveries.has(&rows[2]) && deliveries.queue([&rows[0]]).is_none());
+
+        assert!(first.pass_slot(&mut second));
+        drop(first);
+        assert_eq!(deliveries.room(&name), free - 1);
+
+        deliveries.pause(&rows[1], Duration::from_secs(60));
+        assert!(!second.pass_slot(&mut third));
     }
 
     #[test]

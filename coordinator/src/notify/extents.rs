@@ -2,7 +2,7 @@
 //! and each would otherwise count all sites again for its title.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use probity_core::State;
 use probity_core::alerting::words::extent::{self, Extent};
@@ -18,16 +18,37 @@ type Page = (String, u64, bool, usize);
 #[derive(Debug, Clone, Default)]
 pub(super) struct Extents(Arc<Mutex<HashMap<Page, (i64, Extent)>>>);
 
+/// `None` for a page of a small incident.
+fn large_page(state: &State, row: &OutboxRecord, episode: &EpisodeRecord) -> Option<Page> {
+    let episodes = extent::episodes_to_read(state, episode);
+    (episodes >= LARGE_EPISODES).then(|| (row.receiver.clone(), row.group, row.resolved, episodes))
+}
+
 impl Extents {
-    pub(super) fn of(&self, state: &State, row: &OutboxRecord, episode: &EpisodeRecord) -> Extent {
-        let count = || extent::of(state, row, episode);
-        let episodes = extent::episodes_to_read(state, episode);
-        if episodes < LARGE_EPISODES {
-            return count();
-        }
-        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+    fn lock(&self) -> MutexGuard<'_, HashMap<Page, (i64, Extent)>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn get(
+        &self,
+        state: &State,
+        row: &OutboxRecord,
+        episode: &EpisodeRecord,
+    ) -> Option<Extent> {
+        let mut known = self.lock();
         known.retain(|_, (at_us, _)| state.now() - *at_us < KEPT_US);
-        let page = (row.receiver.clone(), row.group, row.resolved, episodes);
-        known.entry(page).or_insert_with(|| (state.now(), count())).1
+        Some(known.get(&large_page(state, row, episode)?)?.1)
+    }
+
+    pub(super) fn put(
+        &self,
+        state: &State,
+        row: &OutboxRecord,
+        episode: &EpisodeRecord,
+        extent: Extent,
+    ) {
+        if let Some(page) = large_page(state, row, episode) {
+            self.lock().insert(page, (state.now(), extent));
+        }
     }
 }

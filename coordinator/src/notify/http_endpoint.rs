@@ -18,8 +18,8 @@ pub(super) const JSON_BYTES_MAX: usize = 1 << 20;
 /// Time limit for a request that reads the state of an alert from a receiver.
 const READ_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// How long an unused connection stays. Some servers close theirs after 2 s, and a request that meets
-/// that moment fails.
+/// How long an unused connection stays. Some servers close theirs after 2 s, and a request that
+/// meets that moment fails.
 const IDLE_TIME: Duration = Duration::from_secs(1);
 
 /// How a request proves that it may notify the receiver.

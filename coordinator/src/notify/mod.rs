@@ -2,6 +2,7 @@
 //! queues it, puts it into the receiver's format, and delivers it by HTTP or by mail.
 
 pub(crate) mod alertmanager_silences;
+mod assembly;
 mod backlog;
 mod budget;
 pub(crate) mod changed_secrets;
@@ -14,6 +15,7 @@ pub(crate) mod fitness;
 pub(crate) mod heartbeat;
 pub(crate) mod http_endpoint;
 mod kept_firing;
+mod lanes;
 pub(crate) mod late_sends;
 pub(crate) mod links;
 pub(crate) mod mail_token;
@@ -38,6 +40,7 @@ mod refresh_token;
 pub(crate) mod relay;
 mod retries;
 mod signature;
+mod slices;
 mod slow_receivers;
 mod smtp;
 mod smtp_stream;

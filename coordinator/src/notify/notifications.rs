@@ -1,21 +1,19 @@
 //! Reads from the replicated state what is due, and everything that a message about it needs.
 
-use std::collections::BTreeSet;
-
 use probity_coordinator_api as api;
 use probity_core::alerting::outbox::deleted_receivers;
 use probity_core::alerting::{firings, outage, words};
 use probity_core::{Record, State, resource_key};
+use probity_proto::receiver_kind::Audience;
 use probity_proto::times::LocalTime;
 use probity_proto::v1::receiver_spec::Receiver;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use probity_proto::{ResourceKind, severity};
 
-use super::extents::Extents;
 use super::links::Links;
-use super::queue::{Batch, Due};
-use super::receivers::{Delivery, Notification, Part, hide_credentials, kind};
+use super::queue::Due;
+use super::receivers::{Delivery, Notification, Part, kind};
 use crate::calendar::receivers::offsets;
 use crate::config::LinkConfig;
 
@@ -63,43 +61,18 @@ pub(super) fn due(state: &State, row: &OutboxRecord) -> Option<Due> {
     })
 }
 
-/// Collects the alerts of one message. Leaves out the rows that have changed since they were read.
-pub(super) fn of_batch(
-    state: &State,
-    batch: Batch,
-    links: &LinkConfig,
-    extents: &Extents,
-) -> Option<Notification> {
-    let part = |dues: Vec<Due>| {
-        let name = dues.first()?.source.clone();
-        let rows = dues.into_iter().map(|due| due.row);
-        let mut alerts =
-            rows.filter(|row| state.outbox.get(&row.key()) == Some(row)).filter_map(|row| {
-                let episode = state.episodes.get(&row.episode)?.clone();
-                Some((row, episode))
-            });
-        let (row, episode) = alerts.next()?;
-        Some(Part { name, lead: delivery(state, row, episode, links)?, others: alerts.collect() })
-    };
-    let mut parts = batch.into_iter().filter_map(part);
-    let mut message = Notification { first: parts.next()?, more: parts.collect() };
-    add_incidents(state, &mut message, extents);
-    Some(message)
-}
-
-/// Adds what a message to people says about the other alerts of its incidents.
-fn add_incidents(state: &State, message: &mut Notification, extents: &Extents) {
-    let Delivery { row, episode, words, .. } = &mut message.first.lead;
-    if row.group != 0 && matches!(row.notice(), Notice::State | Notice::Reminder) {
-        words.extent = extents.of(state, row, episode);
-    }
-    let mut seen = BTreeSet::new();
-    let leads = std::iter::once(&message.first).chain(&message.more).map(|part| &part.lead);
-    let resolves = leads.filter(|lead| lead.row.resolved && lead.row.group != 0);
-    let mut firsts = resolves.filter(|lead| seen.insert(lead.episode.incident));
-    let mut names = firsts.find_map(|lead| words::still_failing(state, &lead.episode));
-    names.iter_mut().for_each(hide_credentials);
-    message.first.lead.words.still_failing = names;
+/// Collects the alerts of one source in a message. Leaves out the rows that have changed since they
+/// were read.
+pub(super) fn part(state: &State, dues: Vec<Due>, links: &LinkConfig) -> Option<Part> {
+    let name = dues.first()?.source.clone();
+    let rows = dues.into_iter().map(|due| due.row);
+    let mut alerts =
+        rows.filter(|row| state.outbox.get(&row.key()) == Some(row)).filter_map(|row| {
+            let episode = state.episodes.get(&row.episode)?.clone();
+            Some((row, episode))
+        });
+    let (row, episode) = alerts.next()?;
+    Some(Part { name, lead: delivery(state, row, episode, links)?, others: alerts.collect() })
 }
 
 /// The episodes that a message reports as firing.
@@ -141,6 +114,12 @@ fn delivery_to(
     }
     let episode = probity_coordinator_api::owner_texts::add(state, episode);
     let mut words = words::in_time_zone(state, &episode, LocalTime(&offsets(&spec.time_zone)));
+    // The event says "firing", so its title must not begin with "resolved". That event follows.
+    if row.resolve_follows && receiver.audience() == Audience::Webhook && !words.label.is_empty() {
+        words.summary.clone_from(&words.label);
+        words.heading.clone_from(&words.label);
+        words.annotations.insert(words::SUMMARY.to_owned(), words.label.clone());
+    }
     if words.outage.is_some_and(|outage| outage.status != outage::Status::Failing)
         && let Some(hint) = words::past_uplink_hint(state, &episode)
         && let Some(description) = words.annotations.get_mut("description")

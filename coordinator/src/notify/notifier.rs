@@ -17,8 +17,8 @@ use probity_rpc::tls::TlsFiles;
 use probity_rpc::v1::TestReceiverReply;
 use tokio_util::task::TaskTracker;
 use tonic::Status;
-use tracing::{Instrument, Span};
 
+use super::assembly::Assembly;
 use super::backlog::{Backlog, Front};
 use super::budget::{Balance, Balances};
 use super::deliveries::{DeliveriesInProgress, InProgress, receiver_of};
@@ -26,14 +26,13 @@ use super::endpoints::Endpoints;
 use super::extents::Extents;
 use super::failure::Failure;
 use super::fitness::{self, Signs};
-use super::notification_trace::Attempt;
 use super::outcomes::Outcomes;
 use super::queue::{self, Batch};
 use super::reachability::ReceiverName;
 use super::reached::{Progress, Reached};
 use super::receivers::{Accepted, Message, Notification, kind, message};
 use super::slow_receivers::SlowReceivers;
-use super::{notifications, relay, retries};
+use super::{notifications, relay, retries, slices};
 use crate::config::{CoordinatorConfig, LinkConfig};
 
 /// The whole outbox is read this often, so that no fault of the backlog can lose a notification.
@@ -48,7 +47,7 @@ const BUDGET_REST_US: i64 = 200_000;
 pub(crate) struct Rounds {
     term: u64,
     backlog: Backlog,
-    /// When the backlog was last compared with the whole outbox. `None`: that is due.
+    /// When the backlog was last compared with the whole outbox. `None`: never.
     read_at: Option<Instant>,
 }
 
@@ -63,11 +62,11 @@ pub(crate) struct Notifier {
     pub(crate) signs: Arc<Signs>,
     pub(super) slow: SlowReceivers,
     reached: Reached,
-    balances: Balances,
-    outcomes: Outcomes,
+    pub(super) balances: Balances,
+    pub(super) outcomes: Outcomes,
     extents: Extents,
-    tasks: TaskTracker,
-    otel: Otel,
+    pub(super) tasks: TaskTracker,
+    pub(super) otel: Otel,
 }
 
 impl Notifier {
@@ -94,8 +93,9 @@ impl Notifier {
         if rounds.term != term {
             *rounds = Rounds { term, ..Rounds::default() };
         }
-        let (batches, begun): (Vec<Batch>, Vec<InProgress>) =
-            self.begin_due(node, rounds).await.into_iter().unzip();
+        let lanes = self.begin_due(node, rounds).await;
+        let lengths = Vec::from_iter(lanes.iter().map(Vec::len));
+        let (batches, begun): (Vec<Batch>, Vec<InProgress>) = lanes.into_iter().flatten().unzip();
         if begun.is_empty() {
             return;
         }
@@ -105,37 +105,13 @@ impl Notifier {
             }
             return;
         }
-        let (links, extents) = (self.links.clone(), self.extents.clone());
-        let look = move |state: &State, _: &Live<'_>| {
-            let message = |batch| notifications::of_batch(state, batch, &links, &extents);
-            Vec::from_iter(batches.into_iter().map(message))
-        };
-        let Ok(all) = node.query(look).await else { return };
-        for (notification, begun) in all.into_iter().zip(begun) {
-            if let Some(notification) = notification {
-                self.tasks.spawn(self.clone().attempt(node.clone(), term, notification, begun));
-            }
-        }
-    }
-
-    /// Sends a message that was due in `term`, and commits the outcome.
-    async fn attempt(self, node: Node, term: u64, message: Notification, mut begun: InProgress) {
-        let begin = |(row, episode)| Attempt::begin(row, episode);
-        let attempts: Vec<Attempt> = message.alerts().map(begin).collect();
-        let span = attempts.first().map_or_else(Span::none, |first| first.span.clone());
-        let mut done = self.deliver(&node, &message, &begun).instrument(span).await;
-        begun.answered();
-        if done.iter().all(|done| !done.delivered) {
-            self.balances.change(&receiver_of(&message.lead().row), Balance::refund);
-        }
-        for ((attempt, (row, episode)), done) in
-            attempts.into_iter().zip(message.alerts()).zip(&mut done)
-        {
-            attempt.end(&self.otel, row, episode, done);
-        }
-        // If this is not committed, the rows are still due, and the message is sent again.
-        if !self.outcomes.commit(&node, done).await || node.leadership.borrow().term != term {
-            node.shared.late_sends.add(notifications::firing(&message));
+        let assembly = Assembly::new(batches, self.links.clone(), self.extents.clone());
+        let read = slices::finish(node, "notify::assembly", assembly, Assembly::read);
+        let Ok(Assembly { messages, .. }) = read.await else { return };
+        let mut all = messages.into_iter().zip(begun);
+        for length in lengths {
+            let lane = all.by_ref().take(length).collect();
+            self.tasks.spawn(self.clone().run_lane(node.clone(), term, lane));
         }
     }
 
@@ -147,9 +123,9 @@ impl Notifier {
     /// Reads the first due rows of each receiver that can take a message.
     async fn fronts(&self, node: &Node, rounds: &mut Rounds) -> Result<Vec<Front>, ProposeError> {
         // After an error, the next round begins afresh.
-        let (mut backlog, mut read_at) =
-            (std::mem::take(&mut rounds.backlog), rounds.read_at.take());
-        if read_at.is_none_or(|at| at.elapsed() >= READ_ALL_EVERY) {
+        let mut backlog = std::mem::take(&mut rounds.backlog);
+        let mut read_at = rounds.read_at.take();
+        if backlog.has_gap || read_at.is_none_or(|at| at.elapsed() >= READ_ALL_EVERY) {
             self.balances.forget_full(node.now_us());
             let follow = move |state: &State, _: &Live<'_>| {
                 backlog.follow_from(state);
@@ -162,24 +138,23 @@ impl Notifier {
                 api::fold(node, |state| &state.outbox, node.query(follow).await?, see).await?;
             read_at = Some(Instant::now());
         }
-        let (now, in_progress) = (node.now_us(), self.in_progress.clone());
-        let choose = move |state: &State, _: &Live<'_>| {
-            let is_current = backlog.catch_up(state);
-            let fronts = backlog.fronts(state, &in_progress, now);
-            (backlog, is_current, fronts)
-        };
-        let (backlog, is_current, fronts) = node.query(choose).await?;
-        rounds.backlog = backlog;
-        rounds.read_at = if is_current { read_at } else { None };
+        backlog = slices::finish(node, "notify::catch_up", backlog, Backlog::catch_up).await?;
+        if backlog.choose(&self.in_progress, node.now_us()) {
+            backlog = slices::finish(node, "notify::chosen", backlog, Backlog::read_chosen).await?;
+        }
+        let fronts = std::mem::take(&mut backlog.fronts);
+        *rounds = Rounds { term: rounds.term, backlog, read_at };
         Ok(fronts)
     }
 
-    /// Chooses the next messages, and registers them as in progress.
-    async fn begin_due(&self, node: &Node, rounds: &mut Rounds) -> Vec<(Batch, InProgress)> {
+    /// Chooses the next messages, and registers them as in progress. Returns them by their lanes.
+    async fn begin_due(&self, node: &Node, rounds: &mut Rounds) -> Vec<Vec<(Batch, InProgress)>> {
         let fronts = self.fronts(node, rounds).await.unwrap_or_default();
         let now = node.now_us();
         let mut begun = Vec::new();
-        for Front { receiver: name, habits, due, length } in fronts {
+        for Front { receiver: name, habits, due, length, .. } in fronts {
+            let Some(habits) = habits else { continue };
+            let due = due.into_values().collect();
             let batches = match habits.budget {
                 Some(budget) => {
                     Vec::from_iter(self.balance(node, &name, budget).await.plan(due, now))
@@ -189,14 +164,28 @@ impl Notifier {
             if batches.is_empty() && length > STORM_ROWS {
                 rounds.backlog.rest(&name, now + BUDGET_REST_US);
             }
-            for batch in batches {
+            let mut lanes: Vec<Vec<(Batch, InProgress)>> = Vec::new();
+            let lane_length = self.in_progress.lane_length(&name);
+            for (number, batch) in batches.into_iter().enumerate() {
                 let rows = || batch.iter().flatten().map(|due| &due.row);
-                let Some(mut delivery) = self.in_progress.begin(rows()) else { break };
-                delivery.is_in_storm = length > STORM_ROWS;
+                let is_first = number == lanes.len();
+                let own_slot = if is_first { self.in_progress.begin(rows()) } else { None };
+                let delivery = match own_slot {
+                    Some(delivery) => {
+                        lanes.push(Vec::new());
+                        Some(delivery)
+                    }
+                    None if number < lanes.len() * lane_length => self.in_progress.queue(rows()),
+                    None => None,
+                };
+                let Some(mut delivery) = delivery else { break };
+                delivery.is_in_storm = length > STORM_ROWS || rounds.backlog.is_large();
                 rows().take(1).for_each(|row| self.in_progress.leave_gap(row, habits.pause));
                 self.balances.change(&name, |balance| balance.spend_on(&batch, now));
-                begun.push((batch, delivery));
+                let lane = number % lanes.len();
+                lanes[lane].push((batch, delivery));
             }
+            begun.extend(lanes);
         }
         begun
     }
@@ -241,12 +230,30 @@ impl Notifier {
         message: &Notification,
         begun: &InProgress,
     ) -> Vec<EffectDone> {
+        let OutboxRecord { namespace, receiver, .. } = message.lead().row.clone();
+        let failures = message.failures();
+        let choose = move |state: &State, live: &Live<'_>| {
+            senders::choose(state, live.status.identity.id, (&namespace, &receiver), failures)
+                .cloned()
+        };
+        let sender = node.query(choose).await.ok().flatten();
+        self.deliver_from(node, sender.as_ref(), message, begun).await
+    }
+
+    /// Like `deliver`, from the member whose turn it is. `None` is this one.
+    pub(super) async fn deliver_from(
+        &self,
+        node: &Node,
+        sender: Option<&MemberRecord>,
+        message: &Notification,
+        begun: &InProgress,
+    ) -> Vec<EffectDone> {
         let (lead, hidden) = (message.lead(), Redactor::default());
         let progress = self.reached.of(message.alerts().map(|(row, _)| row));
         let began = Instant::now();
-        let sent = self.send(node, message, begun, &progress, &hidden).await;
+        let sent = self.send(node, sender, message, begun, &progress, &hidden).await;
         let to = (&receiver_of(&lead.row), &lead.receiver);
-        let pause_us = self.slow.record(to, count_failures(message), &sent, began.elapsed());
+        let pause_us = self.slow.record(to, message.failures(), &sent, began.elapsed());
         let (kind, at_us) = (kind(&lead.receiver), node.now_us());
         let (status, error) = match &sent {
             Ok(accepted) => (accepted.status, accepted.partial_error.clone().unwrap_or_default()),
@@ -299,10 +306,10 @@ impl Notifier {
         done
     }
 
-    /// Sends a message from the member whose turn it is.
     async fn send(
         &self,
         node: &Node,
+        sender: Option<&MemberRecord>,
         notification: &Notification,
         begun: &InProgress,
         progress: &Progress,
@@ -310,23 +317,17 @@ impl Notifier {
     ) -> Result<Accepted, Failure> {
         let lead = notification.lead();
         let doublings = self.slow.doublings(&receiver_of(&lead.row));
-        let attempts = count_failures(notification);
         // The last failure may have been that of a shared connection.
-        let is_in_storm = begun.is_in_storm && attempts == 0;
+        let is_in_storm = begun.is_in_storm && notification.failures() == 0;
         let message = Message { doublings, is_in_storm, ..message(notification, node.now_us())? };
         begun.allow(relay::time_max(&lead.receiver, &message));
         // In debug builds, a test can make the attempts hang.
         if cfg!(debug_assertions) && std::env::var_os("PROBITY_TEST_STUCK_ATTEMPTS").is_some() {
             std::future::pending::<()>().await;
         }
-        let OutboxRecord { namespace, receiver, .. } = lead.row.clone();
-        let choose = move |state: &State, live: &Live<'_>| {
-            senders::choose(state, live.status.identity.id, (&namespace, &receiver), attempts)
-                .cloned()
-        };
         let settled = &progress.settled;
-        if let Ok(Some(member)) = node.query(choose).await {
-            let member = (&member, self.tls.as_ref());
+        if let Some(member) = sender {
+            let member = (member, self.tls.as_ref());
             return relay::ask(node, member, &self.signs, notification, message, settled).await;
         }
         self.endpoints
@@ -378,11 +379,6 @@ impl Notifier {
             duration_us: begun_at.elapsed().as_micros() as u64,
         })
     }
-}
-
-/// The failed attempts at a message. A new alert that joins it does not begin the count again.
-fn count_failures(message: &Notification) -> u32 {
-    message.alerts().map(|(row, _)| row.attempts).max().unwrap_or(0)
 }
 
 /// Logs a message that has not reached everybody. `done` has the outcome for each of its alerts.

@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use probity_coordinator_api::TimeSlice;
 use probity_core::State;
 use probity_core::alerting::outbox;
 use probity_proto::v1::OutboxRecord;
 use serde_json::Value;
 
+use super::assembly::Assembly;
 use super::extents::Extents;
 use super::queue::{self, Due};
 use super::receivers::{Body, kind, message};
@@ -32,9 +34,10 @@ pub fn due_messages(state: &State, links: &LinkConfig, now_us: i64) -> Vec<Previ
         queue.or_insert((takes_digests, Vec::new())).1.extend(notifications::due(state, row));
     }
     let batches = queues.into_values().flat_map(|(digests, due)| queue::plan(due, digests, now_us));
-    let extents = Extents::default();
-    let all = batches.filter_map(|batch| notifications::of_batch(state, batch, links, &extents));
-    all.filter_map(|notification| preview(&notification, now_us)).collect()
+    let mut assembly = Assembly::new(batches.collect(), links.clone().into(), Extents::default());
+    while !assembly.read(state, &TimeSlice::begin()) {}
+    let all = assembly.messages.into_iter().flatten();
+    all.filter_map(|outgoing| preview(&outgoing.message, now_us)).collect()
 }
 
 fn preview(notification: &receivers::Notification, now_us: i64) -> Option<Preview> {

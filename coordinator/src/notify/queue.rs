@@ -1,5 +1,5 @@
-//! Decides in which order the notifications at the front of a receiver's queue are sent, and which of
-//! them share a message.
+//! Decides in which order the notifications at the front of a receiver's queue are sent, and which
+//! of them share a message.
 //!
 //! A storm must not delay another page. So in a long queue the probes and SLOs take turns, and the
 //! newest alert goes first. People get a long queue as digests. The alerts of a route's group

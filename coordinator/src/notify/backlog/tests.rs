@@ -47,10 +47,17 @@ fn fire(state: &mut State, alert: &str, number: u64, incident: u64) -> OutboxRec
     row
 }
 
+/// The chosen rows. Each time slice ends after one row.
+fn chosen(backlog: &mut Backlog, state: &State, now_us: i64) -> Vec<Due> {
+    while !backlog.catch_up(state, &TimeSlice::short()) {}
+    assert!(!backlog.has_gap);
+    backlog.choose(&DeliveriesInProgress::default(), now_us);
+    while !backlog.read_chosen(state, &TimeSlice::short()) {}
+    backlog.fronts.drain(..).flat_map(|front| front.due.into_values()).collect()
+}
+
 fn front(backlog: &mut Backlog, state: &State) -> BTreeSet<u64> {
-    assert!(backlog.catch_up(state));
-    let fronts = backlog.fronts(state, &DeliveriesInProgress::default(), i64::MAX);
-    fronts.iter().flat_map(|front| &front.due).map(|due| due.number).collect()
+    chosen(backlog, state, i64::MAX).iter().map(|due| due.number).collect()
 }
 
 #[test]
@@ -87,7 +94,7 @@ fn resolve_at_the_end_of_the_queue_goes_with_the_next_firing_of_its_alert() {
     let old = fire(&mut state, "shop/down", 1, 1);
     state.outbox.put(OutboxRecord { resolved: true, ..old });
     for number in 2..=100 {
-        fire(&mut state, &format!("site-{number}/down"), number, 2);
+        fire(&mut state, &format!("branches/{number}"), number, 2);
     }
     fire(&mut state, "shop/down", 101, 101);
 
@@ -111,7 +118,7 @@ fn new_receiver_takes_over_the_rows_of_a_deleted_one() {
 fn backlog_has_the_rows_that_a_scan_finds() {
     let mut random = rand::rngs::StdRng::seed_from_u64(1);
     let (mut state, mut backlog) = (with_webhook(), Backlog::default());
-    let rows = Vec::from_iter((1..=20).map(|n| fire(&mut state, &format!("p{n}/down"), n, n % 3)));
+    let rows = Vec::from_iter((1..=8).map(|n| fire(&mut state, &format!("p{n}/down"), n, n % 3)));
     for now_us in 0..2_000 {
         let mut row = rows[random.random_range(0..rows.len())].clone();
         row.next_attempt_at_us = random.random_range(0..2) * (now_us + random.random_range(0..9));
@@ -122,10 +129,9 @@ fn backlog_has_the_rows_that_a_scan_finds() {
             false => state.outbox.put(row),
         };
 
-        assert!(backlog.catch_up(&state));
-        let fronts = backlog.fronts(&state, &DeliveriesInProgress::default(), now_us);
+        let due = chosen(&mut backlog, &state, now_us);
 
-        let found = fronts.iter().flat_map(|front| &front.due).map(|due| &due.row);
+        let found = due.iter().map(|due| &due.row);
         let scanned = state.outbox.iter().filter(|row| outbox::due(row, now_us));
         assert_eq!(Vec::from_iter(found), Vec::from_iter(scanned), "at {now_us}");
     }

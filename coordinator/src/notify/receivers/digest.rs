@@ -78,6 +78,12 @@ impl Notification {
         })
     }
 
+    /// The failed attempts at the message. A new alert that joins it does not begin the count
+    /// again.
+    pub(crate) fn failures(&self) -> u32 {
+        self.alerts().map(|(row, _)| row.attempts).max().unwrap_or(0)
+    }
+
     /// `chars_max` is the receiver's limit for the text.
     pub(super) fn texts(&self, chars_max: usize, now_us: i64) -> Texts {
         let (lead, count) = (self.lead(), self.alerts().count());

@@ -13,7 +13,7 @@ use crate::alerting::outages::ending;
 use crate::alerting::outbox::stage::Stage;
 use crate::state::State;
 use crate::state::episode_index::current_number;
-use crate::table::pair_key;
+use crate::table::{Key, pair_key};
 
 /// The probes, targets and services of one incident about which a receiver is told the same.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -43,42 +43,79 @@ fn likeness(episode: &EpisodeRecord) -> (Option<Discriminant<Problem>>, Option<&
     (problem.map(discriminant), zones, episode.is_consequence)
 }
 
-/// The number of episodes that [`of`] reads for this one.
+/// The number of episodes that a [`Counter`] reads for this one.
 pub fn episodes_to_read(state: &State, episode: &EpisodeRecord) -> usize {
     state.index.episodes.incident_len(current_number(episode))
 }
 
-/// The extent of the page of `row`: what fails now, or for a resolve, what has ended with it.
-pub fn of(state: &State, row: &OutboxRecord, episode: &EpisodeRecord) -> Extent {
-    let says_the_same = |other: &EpisodeRecord| {
-        let Some(line) = state.outbox.get(&pair_key(&other.id, &row.receiver)) else {
-            return false;
-        };
-        let is_here = line.group == row.group;
-        let fails = || other.is_ongoing() && !ending::is_recovering(state, other);
-        match Stage::of(line) {
-            Stage::Waiting => {
-                !row.resolved && !other.held && other.is_urgent() == episode.is_urgent() && fails()
-            }
-            Stage::Firing => is_here && !row.resolved && fails(),
-            Stage::FiringLate => is_here && row.resolve_follows,
-            Stage::Resolving => is_here && row.resolved,
-            Stage::Resolved => {
-                is_here && row.resolved && line.delivered_at_us >= row.next_attempt_at_us
-            }
-            Stage::Held | Stage::ResolveWaits | Stage::Dropped => false,
-        }
-    };
-    let ids = state.index.episodes.of_incident(current_number(episode));
-    let all = ids.filter_map(|id| state.episodes.get(id));
-    let others = all.filter(|other| other.namespace == row.namespace && says_the_same(other));
-    let (mut extent, mut names) = (Extent::default(), HashSet::new());
-    for one in [episode].into_iter().chain(others) {
-        if names.insert(problem::subject(one)) {
-            extent.subjects += 1;
-            extent.is_mixed |= likeness(one) != likeness(episode);
-            extent.has_services |= !is_site(one);
-        }
+/// Counts the extent of a page: what fails now, or for a resolve, what has ended with it.
+#[derive(Debug)]
+pub struct Counter {
+    /// The ids of the episodes of the incident that are not read yet.
+    unread: Vec<Key>,
+    names: HashSet<String>,
+    extent: Extent,
+}
+
+impl Counter {
+    /// Begins with the episode that leads a message.
+    pub fn new(state: &State, episode: &EpisodeRecord) -> Counter {
+        let ids = state.index.episodes.of_incident(current_number(episode));
+        let mut unread = Vec::from_iter(ids.cloned());
+        unread.reverse();
+        let extent = Extent { subjects: 1, is_mixed: false, has_services: !is_site(episode) };
+        Counter { unread, names: [problem::subject(episode)].into(), extent }
     }
-    extent
+
+    /// Reads episodes while `has_time` allows it. Returns the result after the last one. `row` and
+    /// `episode` lead the message.
+    pub fn count(
+        &mut self,
+        state: &State,
+        row: &OutboxRecord,
+        episode: &EpisodeRecord,
+        has_time: impl Fn() -> bool,
+    ) -> Option<Extent> {
+        while let Some(id) = self.unread.pop() {
+            if let Some(other) = state.episodes.get(&id)
+                && other.namespace == row.namespace
+                && says_the_same(state, row, episode, other)
+                && self.names.insert(problem::subject(other))
+            {
+                self.extent.subjects += 1;
+                self.extent.is_mixed |= likeness(other) != likeness(episode);
+                self.extent.has_services |= !is_site(other);
+            }
+            if !has_time() {
+                return None;
+            }
+        }
+        Some(self.extent)
+    }
+}
+
+/// Whether the receiver of `row` is told about `other` what it is told about `episode`.
+fn says_the_same(
+    state: &State,
+    row: &OutboxRecord,
+    episode: &EpisodeRecord,
+    other: &EpisodeRecord,
+) -> bool {
+    let Some(line) = state.outbox.get(&pair_key(&other.id, &row.receiver)) else {
+        return false;
+    };
+    let is_here = line.group == row.group;
+    let fails = || other.is_ongoing() && !ending::is_recovering(state, other);
+    match Stage::of(line) {
+        Stage::Waiting => {
+            !row.resolved && !other.held && other.is_urgent() == episode.is_urgent() && fails()
+        }
+        Stage::Firing => is_here && !row.resolved && fails(),
+        Stage::FiringLate => is_here && row.resolve_follows,
+        Stage::Resolving => is_here && row.resolved,
+        Stage::Resolved => {
+            is_here && row.resolved && line.delivered_at_us >= row.next_attempt_at_us
+        }
+        Stage::Held | Stage::ResolveWaits | Stage::Dropped => false,
+    }
 }
