@@ -92,7 +92,12 @@ async fn apply_receivers(
         text += &document("Receiver", receiver.name(), &spec);
     }
     let names: Vec<&str> = receivers.iter().map(|receiver| receiver.name()).collect();
-    text += &document("Route", "all", &format!("receivers: [{}]", names.join(", ")));
+    let to_all = format!("receivers: [{}]", names.join(", "));
+    text += &document("Route", "all", &to_all);
+    // Failures that begin within a minute and have the same routes would be one incident.
+    for page in (0..PAGE_DELAYS_S.len()).map(|n| format!("{PAGE}{n}")) {
+        text += &document("Route", &page, &format!("match: {{probe: {page}}}, {to_all}"));
+    }
     apply(cluster, text).await
 }
 
