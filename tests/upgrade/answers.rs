@@ -64,6 +64,22 @@ fn is_same_description(old: &str, new: &str) -> bool {
     old == new || without_repeated_status(&old) == new
 }
 
+/// Today's audit log gives the expiry of a token as a time, and not in microseconds.
+fn with_expiry_as_time(text: &str) -> Option<String> {
+    let (start, rest) = text.split_once(" until ")?;
+    let end = rest.trim_start_matches(|c: char| c.is_ascii_digit());
+    let expiry_us: i64 = rest.strip_suffix(end)?.parse().ok()?;
+    let expiry = jiff::Timestamp::from_second(expiry_us / 1_000_000).ok()?;
+    Some(format!("{start} until {expiry}{end}"))
+}
+
+/// Whether `new` is today's form of a value in the audit log. The path of a webhook can be its key.
+fn is_same_audit_value(place: &str, old: &str, new: &str) -> bool {
+    let is_hidden = place.ends_with(".webhook.url")
+        && new.strip_suffix("...").is_some_and(|origin| old.starts_with(origin));
+    place.starts_with("audit.") && (is_hidden || with_expiry_as_time(old).as_deref() == Some(new))
+}
+
 /// Returns each value of `old` that `new` lacks or has changed. Added fields are no difference.
 pub(crate) fn differences(commit: &str, place: &str, old: &Value, new: &Value) -> Vec<String> {
     let changed = CHANGED.iter().filter(|(release, _)| *release == commit).map(|(_, end)| end);
@@ -100,6 +116,9 @@ pub(crate) fn differences(commit: &str, place: &str, old: &Value, new: &Value) -
             Vec::new()
         }
         (Value::String(old), Value::String(new)) if is_same_description(old, new) => Vec::new(),
+        (Value::String(old), Value::String(new)) if is_same_audit_value(place, old, new) => {
+            Vec::new()
+        }
         _ => vec![format!("{place}\n  was {old}\n  is  {new}")],
     }
 }
