@@ -24,6 +24,11 @@ impl SmallDisk {
         mounted.then(|| SmallDisk(at.to_owned()))
     }
 
+    /// A volume for regular backups, which are skipped if the host's own disk is fairly full.
+    pub fn with_room(at: &Path) -> Option<SmallDisk> {
+        SmallDisk::mount(at, "512m")
+    }
+
     /// Fills the file system with one large file.
     pub fn fill(&self) {
         use std::io::Write;

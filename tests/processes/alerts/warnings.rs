@@ -1,6 +1,7 @@
 //! A member's warning is an alert, a metric and a line in `status`, and its advice ends it.
 
 use super::any_member::{route, wait_until_notified};
+use crate::harness::small::SmallDisk;
 use crate::harness::{Cluster, Recorder, Response, answers_text, probity};
 
 fn route_all(cluster: &Cluster) -> Recorder {
@@ -14,7 +15,8 @@ fn failing_backup_and_heartbeat_give_tickets_until_they_work() {
     let dir = tempfile::tempdir().expect("a directory");
     let switch =
         Recorder::answering(|r| Response::new(if r.path == "/right" { 200 } else { 404 }, ""));
-    let backups = dir.path().join("backups");
+    let Some(_disk) = SmallDisk::with_room(&dir.path().join("disk")) else { return };
+    let backups = dir.path().join("disk/backups");
     std::fs::write(&backups, "a file is in the way").expect("a file");
     let cluster = Cluster::builder(dir.path())
         .secret("switch", &format!("http://{}/hush", switch.address))

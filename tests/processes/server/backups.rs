@@ -43,6 +43,7 @@ fn backups_rotate_and_restore_the_history() {
         return;
     }
     let up = Up::new();
+    let Some(_disk) = SmallDisk::with_room(&up.path("backups")) else { return };
     probe_in_the_past(&up);
     up.write("up.yaml", "backups: {dir: backups, every: 1s, keep: 2}");
     let mut server = up.start(&[]);
@@ -96,8 +97,9 @@ fn backup_is_skipped_on_a_full_volume_and_the_latest_stays() {
 #[test]
 fn failed_backup_degrades_the_status_until_one_succeeds() {
     let up = Up::new();
-    up.write("up.yaml", "backups: {dir: blocked/backups, every: 1s}");
-    up.write("blocked", "a file where the folder belongs");
+    let Some(_disk) = SmallDisk::with_room(&up.path("disk")) else { return };
+    up.write("up.yaml", "backups: {dir: disk/blocked/backups, every: 1s}");
+    up.write("disk/blocked", "a file where the folder belongs");
     let _server = up.start(&[]);
     let status = |code| Some(up.admin().run(&["status"])).filter(|said| said.code == code);
     let metrics = || answers_text(up.http, "/metrics").expect("the metrics");
@@ -107,7 +109,7 @@ fn failed_backup_degrades_the_status_until_one_succeeds() {
     assert!(said.out.contains("the last backup of member local-1 failed: "), "{said:?}");
     assert!(said.out.contains("blocked/backups: File exists"), "{said:?}");
     assert!(metrics().contains("\nprobity_backup_failing 1"));
-    std::fs::remove_file(up.path("blocked")).expect("removed");
+    std::fs::remove_file(up.path("disk/blocked")).expect("removed");
     wait_for("a good status", || status(0));
     assert!(metrics().contains("\nprobity_backup_failing 0"));
 }

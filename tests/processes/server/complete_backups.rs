@@ -6,6 +6,7 @@ use std::process::Command;
 use probity_test_support::skip_without;
 
 use super::up::{Up, probe, succeed};
+use crate::harness::small::SmallDisk;
 use crate::harness::{CommandOutput, Recorder, Server, free_ports, probity, wait_for};
 
 const PAGER: &str = "---\napiVersion: probity/v1\nkind: Receiver\nmetadata: {name: pager}\n\
@@ -93,7 +94,8 @@ fn scheduled_backups_are_complete_and_keep_changes_that_are_newer_than_the_files
         return;
     }
     let up = Up::new();
-    shell(&up, "mkdir monitoring kept");
+    let Some(_disk) = SmallDisk::with_room(&up.path("kept")) else { return };
+    shell(&up, "mkdir monitoring");
     let key = create_key(&up);
     up.write("up.yaml", &format!("backups: {{dir: kept, every: 1s, keep: 2, encryptTo: {key}}}"));
     up.write("monitoring/a.yaml", &(up.probe("web") + &up.probe("retired")));
