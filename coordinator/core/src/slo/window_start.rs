@@ -13,10 +13,6 @@ use super::buckets::{self, scaled};
 use super::{budget, burn, counts_runs, impossible, overlap, unit};
 use crate::state::{Rule, State};
 
-/// A worst case that adds less than this fraction is only rounded up. With steady traffic, a bucket
-/// of an hour is less than that in a window of 28 days.
-const ROUNDING_DIVISOR: u64 = 500;
-
 /// The spent share of a budget, in parts per million.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Spent {
@@ -36,10 +32,7 @@ pub fn budget_spent_at_most(state: &State, namespace: &str, name: &str) -> Optio
         let share_ppm = worst_share(state, part, spec, twice)?;
         worst_ppm = worst_ppm.saturating_add(scaled(share_ppm, weight_milli, 1_000));
     }
-    Some(Spent {
-        ppm: worst_ppm.max(usual_ppm),
-        is_estimated: worst_ppm.saturating_sub(usual_ppm) > worst_ppm / ROUNDING_DIVISOR,
-    })
+    Some(Spent { ppm: worst_ppm.max(usual_ppm), is_estimated: worst_ppm > usual_ppm })
 }
 
 /// The spent budget by which a game day starts or aborts.
