@@ -6,7 +6,7 @@
 //! never get that secret.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use probity_core::GrantsCopy;
@@ -54,8 +54,9 @@ impl Secrets {
     }
 
     /// Demands grants. No use has one until [`Secrets::follow_grants`] is called.
-    pub(crate) fn of_member(self) -> Secrets {
-        Secrets { grants: GrantSource::Member(Arc::default()), ..self }
+    pub(crate) fn of_member(self, data_dir: &Path) -> Secrets {
+        let gate = self.gate.map(|gate| gate.remembering_in(data_dir));
+        Secrets { gate, grants: GrantSource::Member(Arc::default()), ..self }
     }
 
     /// Gives the member's grants to this value and to its clones.
@@ -155,6 +156,13 @@ impl Secrets {
     /// Whether this host has the file of a secret.
     pub(crate) async fn has(&self, name: &str) -> bool {
         self.read(name).await.is_ok()
+    }
+
+    /// Keeps the permitted uses for the next start.
+    pub(crate) async fn save_uses(&self) {
+        if let Some(gate) = &self.gate {
+            gate.save_uses().await;
+        }
     }
 
     /// Describes an `.allow` file that blocks new uses of its secret.

@@ -18,6 +18,7 @@ const LOOK_EVERY: Duration = Duration::from_secs(10);
 pub(crate) async fn watch(node: Node, secrets: Secrets) {
     loop {
         probity_server::beat::wait(LOOK_EVERY).await;
+        secrets.save_uses().await;
         // A member of the last release would give the alert another name.
         if !node.shared.grants.borrow().view().are_enforced() {
             continue;

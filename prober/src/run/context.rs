@@ -45,6 +45,8 @@ pub struct ProbeContext {
 pub struct ContextConfig {
     /// Which addresses probes may connect to.
     pub address_policy: AddressPolicy,
+    /// The data directory of a prober. A command has none.
+    pub data_dir: Option<PathBuf>,
     /// The directory with secrets.
     pub secrets_dir: Option<PathBuf>,
     /// Whether every secret needs an allow file before a probe may use it. An allow file says which
@@ -74,6 +76,7 @@ impl ProbeContext {
             policy: config.address_policy,
             resolvers: Resolvers::new(),
             secrets: Secrets::new(config.secrets_dir, config.secrets_need_allow, config.secrets)
+                .remembering_in(config.data_dir)
                 .with_coordinators(config.coordinators)
                 .without(config.own_secrets),
             needs_grants: config.needs_grants,

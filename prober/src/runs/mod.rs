@@ -76,6 +76,7 @@ pub(crate) struct Done {
 pub(crate) fn context_config(config: &ProberConfig) -> ContextConfig {
     ContextConfig {
         address_policy: config.address_policy,
+        data_dir: Some(config.data_dir.clone()),
         secrets_dir: config.secrets_dir.clone(),
         secrets_need_allow: config.secrets_need_allow,
         needs_grants: true,

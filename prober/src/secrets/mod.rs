@@ -28,7 +28,7 @@ use team::Coordinators;
 /// Limits the cache of "lent" secrets, which are the secrets that come from a blackbox_exporter
 /// configuration.
 const LENT_MAX: usize = 2_048;
-const ALLOW_FILES_EVERY: Duration = Duration::from_secs(30);
+const ALLOW_FILES_EVERY: Duration = Duration::from_secs(10);
 
 /// What a probe does with a secret.
 #[derive(Debug, Clone, Copy)]
@@ -97,6 +97,12 @@ impl Secrets {
         }
     }
 
+    /// Keeps the permitted uses in the data directory, if the process has one.
+    pub(crate) fn remembering_in(self, data_dir: Option<PathBuf>) -> Secrets {
+        let Some(data_dir) = data_dir else { return self };
+        Secrets { gate: self.gate.map(|gate| gate.remembering_in(&data_dir)), ..self }
+    }
+
     pub(crate) fn with_coordinators(self, coordinators: Option<Coordinators>) -> Secrets {
         Secrets { of_kubernetes: coordinators.map(KeptSecrets::new), ..self }
     }
@@ -117,11 +123,12 @@ impl Secrets {
         name
     }
 
-    /// Looks for invalid `.allow` files until the future is dropped.
+    /// Looks for invalid `.allow` files, and saves the permitted uses, until the future is dropped.
     pub(crate) async fn watch_allow_files(self) {
         let Some(gate) = &self.gate else { return };
         loop {
             self.broken_allow_file.send_replace(gate.find_broken().await.unwrap_or_default());
+            gate.save_uses().await;
             probity_server::beat::wait(ALLOW_FILES_EVERY).await;
         }
     }

@@ -18,6 +18,7 @@ pub mod kept_secrets;
 mod last_addresses;
 pub mod last_release;
 pub mod oauth;
+mod permitted_uses;
 pub mod pki;
 pub mod redact;
 pub mod refusal;

@@ -3,11 +3,9 @@
 //! Any user who may apply a resource can name any secret in it. So the secret must have been given
 //! to the resource's namespace: by the file `NAME.allow` beside it, or by a grant of the cluster.
 //! The file also limits what a grant permits (see [`crate::allow_file`]). An invalid file permits
-//! only the uses that this process has permitted before, so that a typo stops no page.
+//! only the uses that this host has permitted before, so that a typo stops no page.
 
-use std::collections::HashSet;
 use std::fs::DirEntry;
-use std::hash::{BuildHasher, RandomState};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -17,12 +15,11 @@ use probity_proto::names::Name;
 use probity_proto::secret_uses::Standing;
 
 use crate::allow_file::{AllowFile, Denied, Invalid, SecretUse};
+use crate::permitted_uses::{PermittedUses, UseDigest};
 use crate::secrets::{ReadError, read, read_now};
 
 /// The extension in `NAME.allow`. The name of a secret cannot end with it.
 const ALLOW: &str = ".allow";
-/// Limits the memory of permitted uses. A host has at most a few for each of its checks.
-const PERMITTED_MAX: usize = 200_000;
 /// Additional invalid files are only counted.
 const NAMED_MAX: usize = 10;
 
@@ -77,15 +74,27 @@ pub struct SecretGate {
     dir: PathBuf,
     /// Whether a secret without a file is unusable, whatever the grants say.
     needs_file: bool,
-    hasher: RandomState,
-    /// The hashes of the uses that a usable file, or the lack of one, has permitted last.
-    permitted: Arc<Mutex<HashSet<u64>>>,
+    permitted: Arc<Mutex<PermittedUses>>,
 }
 
 impl SecretGate {
     /// `needs_file` is the setting `secretsNeedAllow`.
     pub fn new(dir: PathBuf, needs_file: bool) -> SecretGate {
-        SecretGate { dir, needs_file, hasher: RandomState::new(), permitted: Arc::default() }
+        SecretGate { dir, needs_file, permitted: Arc::default() }
+    }
+
+    /// Keeps the permitted uses in the data directory of a server, so that they survive a restart.
+    pub fn remembering_in(self, data_dir: &Path) -> SecretGate {
+        SecretGate { permitted: Arc::new(Mutex::new(PermittedUses::open(data_dir))), ..self }
+    }
+
+    /// Writes the permitted uses to the data directory, if they have changed.
+    pub async fn save_uses(&self) {
+        let Some((file, text)) = self.permitted().take_change() else { return };
+        let write = tokio::task::spawn_blocking(move || crate::enrol::write(&file, &text, 0o600));
+        if !matches!(write.await, Ok(Ok(()))) {
+            self.permitted().note_failed_write();
+        }
     }
 
     /// The directory with the secrets.
@@ -96,12 +105,10 @@ impl SecretGate {
     /// Decides about a use that takes place now.
     pub async fn admit(&self, asked: &SecretUse<'_>) -> Result<(), Rejection> {
         let decision = self.predict(asked).await;
-        let hash = self.hasher.hash_one(asked);
-        let mut permitted = self.permitted();
-        if decision.is_err() {
-            permitted.remove(&hash);
-        } else if permitted.insert(hash) && permitted.len() > PERMITTED_MAX {
-            permitted.clear();
+        let digest = UseDigest::of(asked);
+        match decision {
+            Ok(()) => self.permitted().insert(digest),
+            Err(_) => self.permitted().remove(digest),
         }
         decision
     }
@@ -115,7 +122,7 @@ impl SecretGate {
         };
         match file {
             Ok(file) => Ok(file.check(asked)?),
-            Err(_) if self.permitted().contains(&self.hasher.hash_one(asked)) => Ok(()),
+            Err(_) if self.permitted().contains(UseDigest::of(asked)) => Ok(()),
             Err(why) => Err(Rejection::Broken(asked.name.to_owned(), why)),
         }
     }
@@ -131,7 +138,7 @@ impl SecretGate {
         Ok(AllowFile::default().check(asked)?)
     }
 
-    fn permitted(&self) -> MutexGuard<'_, HashSet<u64>> {
+    fn permitted(&self) -> MutexGuard<'_, PermittedUses> {
         self.permitted.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -261,6 +268,30 @@ mod tests {
             }
             let found = gate.find_broken().await.unwrap_or_default();
             assert!(found.starts_with("key.allow is invalid: "), "{found}");
+        }
+    }
+
+    #[tokio::test]
+    async fn broken_file_permits_the_same_uses_after_a_restart() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let data = tempfile::tempdir().expect("a directory");
+        let start = || SecretGate::new(dir.path().to_owned(), false).remembering_in(data.path());
+        let gate = start();
+        write(&gate, "key.allow", "namespaces: [shop, gone]\n");
+        assert_eq!(admit(&gate, "key", "shop", None).await, "");
+        assert_eq!(admit(&gate, "key", "gone", None).await, "");
+        gate.save_uses().await;
+        write(&gate, "key.allow", "namespaces: [shop, blog]\n");
+        assert_ne!(admit(&gate, "key", "gone", None).await, "");
+        gate.save_uses().await;
+        write(&gate, "key.allow", "namespaces: [shop, blog\n");
+
+        let restarted = start();
+
+        assert_eq!(admit(&restarted, "key", "shop", None).await, "");
+        for (namespace, host) in [("blog", None), ("gone", None), ("shop", Some("other.test"))] {
+            let error = admit(&restarted, "key", namespace, host).await;
+            assert!(error.contains("is invalid"), "{namespace} {host:?}: {error}");
         }
     }
 }
