@@ -39,6 +39,7 @@ pub mod target_url;
 pub mod template;
 pub mod url_keys;
 mod urls;
+mod viewers_copy;
 pub mod web_url;
 mod written_settings;
 
@@ -428,6 +429,7 @@ fn read(
     let (namespace, metadata) = metadata.unwrap_or_default();
     let spec = if definition.needs_spec { top.required("spec", errors) } else { top.get("spec") };
     top.ignore(SERVER_KEYS);
+    viewers_copy::reject(tree, errors);
     top.finish(errors);
     let mut spec = match spec {
         Some(at) if parameters.skips(at.node, kind) => None,

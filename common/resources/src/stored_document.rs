@@ -25,6 +25,7 @@ pub(super) const SERVER_METADATA: &[&str] = &[
     "fromBrowser",
     "fileGone",
     "legacyDefaults",
+    "credentialsHidden",
     // Kubernetes sets these.
     "uid",
     "resourceVersion",

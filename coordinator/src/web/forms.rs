@@ -16,6 +16,7 @@ use probity_proto::ResourceKind;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::{Resource, RouteSpec};
 use probity_resources::chat::FORMATS;
+use probity_resources::hidden_fields;
 use serde::Deserialize;
 
 use super::reader::{Reader, page};
@@ -96,7 +97,10 @@ page!(new_maintenance(reader, Query(asked) => Query<Asked>) {
 page!(edit_probe(reader, Path((namespace, name)) => Path<(String, String)>) {
     let probe: Object<Probe> = reader.one(&namespace, &name, "checks=false").await?;
     let (document, version) = reader.stored_probe(&namespace, &name).await?;
-    let document = serde_json::from_str(&document).unwrap_or_default();
+    let mut document = serde_json::from_str(&document).unwrap_or_default();
+    if !reader.scope.sees_credentials(&namespace) {
+        hidden_fields::hide(ResourceKind::Probe, "", &mut document);
+    }
     Ok(probity_pages::edit_probe(&reader.site, &ProbeEditor {
         source: reader.source_of(&probe.metadata),
         metadata: probe.metadata,

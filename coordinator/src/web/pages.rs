@@ -12,6 +12,8 @@ use probity_coordinator_api::history::Period;
 use probity_coordinator_api::slo::compliance::{self, Asked};
 use probity_core::checks::records_of_probe;
 use probity_pages::{FEW_PROBES, Grouping, Incident, Link, Overview, ProbePage, Search, SloPage};
+use probity_proto::ResourceKind;
+use probity_resources::hidden_fields;
 use serde::Deserialize;
 
 use super::past::{BUCKET_S, HOUR_S, LIVE_RANGE_MAX_S, RangeQuery, period_between};
@@ -138,7 +140,9 @@ page!(probe(
     reader, Path((namespace, name)) => Path<(String, String)>, Query(asked) => Query<RangeQuery>
 ) {
     let probe = read_probe(&reader, &namespace, &name).await?;
-    let definition = serde_saphyr::to_string(&probe.spec).unwrap_or_default();
+    let mut spec = probe.spec.clone().unwrap_or_default();
+    hidden_fields::hide(ResourceKind::Probe, "spec", &mut spec);
+    let definition = serde_saphyr::to_string(&spec).unwrap_or_default();
     let mut view = ProbePage {
         source: reader.source_of(&probe.metadata),
         probe,

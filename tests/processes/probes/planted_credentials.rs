@@ -1,20 +1,24 @@
 //! Plants credentials in resources and in responses, and searches each output for them.
 //!
-//! Each planted value begins with `PLANTED`. Only the definitions and the requests to the target
-//! may contain that word.
+//! Each planted value begins with `PLANTED`. Only the requests to the target, and the definitions
+//! that an operator gets, may contain that word.
 
+use std::os::unix::process::CommandExt;
 use std::path::Path;
+use std::process::Command;
 
 use probity_proto::ResourceKind;
 use probity_proto::credentials::hide_in_label;
 use serde_json::{Value, json};
 
 use crate::harness::collector::Collector;
-use crate::harness::{Cluster, Recorder, Response, answers_text, wait_for};
+use crate::harness::{Cluster, CommandOutput, Recorder, Response, answers_text, skip, wait_for};
 
 const PLANTED: &str = "Planted";
 /// A key in a path counts only if it looks random.
 const RANDOM: &str = "x7Qm2Lp9Rk4Wz8";
+/// Without a login, another user of the host is a viewer.
+const VIEWER: u32 = 4711;
 const PAGES: &str = "/ /probes /probes/uptime /zones /slos /slos/default/requests /incidents \
     /incidents/default/1 /alerting /gamedays /drills /fleet /status-pages /metrics";
 /// The commands that show no definition, also with `-o json`.
@@ -78,7 +82,8 @@ fn resources(site: &Recorder, hook: &Recorder, round: u32) -> String {
         .replace("SITE", &site.address.to_string())
         .replace("HOOK", &hook.address.to_string())
         .replace("ROUND", &round.to_string());
-    probes(site, round) + &others
+    let good = json!({"target": format!("http://{}/", hook.address), "interval": "1s"});
+    probes(site, round) + &document("Probe", "good", good) + &others
 }
 
 /// A site whose error page quotes the request's parameter, and shows passwords of its own.
@@ -107,7 +112,7 @@ fn assert_clean_command(cluster: &Cluster, args: &[&str]) {
     assert_clean(&args.join(" "), &(said.out + &said.err));
 }
 
-/// Searches the outputs about each resource. Its definition stays whole in JSON and on its page.
+/// Searches the outputs about each resource. Its definition stays whole in an operator's JSON.
 fn assert_clean_resources(cluster: &Cluster) {
     for kind in ResourceKind::ALL {
         assert_clean_command(cluster, &["get", kind.plural(), "-o", "wide"]);
@@ -122,7 +127,7 @@ fn assert_clean_resources(cluster: &Cluster) {
             assert_clean(name, &cluster.client.json(&args).expect(name)["status"].to_string());
             if kind == ResourceKind::Probe {
                 let path = format!("/probes/default/{name}");
-                assert_clean(&path, &without_definition(&page(cluster, &path)));
+                assert_clean(&path, &page(cluster, &path));
             }
         }
     }
@@ -132,10 +137,54 @@ fn page(cluster: &Cluster, path: &str) -> String {
     answers_text(cluster.http(0).port(), path).expect(path)
 }
 
-fn without_definition(page: &str) -> String {
-    let (before, rest) = page.split_once("<summary>Definition</summary>").expect("a definition");
-    let (_, after) = rest.split_once("</details>").expect("the end of the definition");
-    [before, after].concat()
+/// Searches the definitions as a viewer, and applies one of them.
+fn assert_clean_definitions(cluster: &Cluster, dir: &Path) {
+    if !nix::unistd::geteuid().is_root() {
+        return skip("running a command as another user needs root");
+    }
+    let read = |path: &str| {
+        let url = format!("http://127.0.0.1:{}{path}", cluster.http(0).port());
+        let mut curl = Command::new("curl");
+        curl.args(["-q", "-sSf", "--noproxy", "*", &url]).current_dir("/").uid(VIEWER);
+        let said = CommandOutput::from(curl.output().expect("curl runs"));
+        assert_eq!(said.code, 0, "{path}: {said:?}");
+        assert_clean(path, &said.out);
+        said.out
+    };
+    for kind in ResourceKind::ALL {
+        let path = format!("/api/v1/{}", kind.plural());
+        let list: Value = serde_json::from_str(&read(&path)).expect("JSON");
+        for item in list["items"].as_array().expect("items") {
+            let name = item["metadata"]["name"].as_str().expect("a name");
+            read(&format!("{path}/default/{name}"));
+            if kind == ResourceKind::Probe {
+                read(&format!("/probes/default/{name}/edit"));
+            }
+        }
+    }
+    let copy = dir.join("copy.json");
+    let apply = |name: &str| {
+        std::fs::write(&copy, read(&format!("/api/v1/probes/default/{name}"))).expect("a file");
+        cluster.client.run(&["apply", "-f", copy.to_str().expect("a path")])
+    };
+    let said = apply("query");
+    assert!(said.code != 0 && said.err.contains("a viewer's copy"), "{said:?}");
+    let said = apply("good");
+    assert!(said.code == 0 && (said.out.clone() + &said.err).contains("unchanged"), "{said:?}");
+}
+
+/// Runs a game day whose commands have credentials.
+fn assert_clean_game_day(cluster: &Cluster) {
+    let observe = "gameday observe good --for 1s --within 2s --undo".split(' ');
+    let commands = ["true --token PlantedUndo1", "--", "true", "--password", "PlantedRun1"];
+    assert_clean_command(cluster, &Vec::from_iter(observe.chain(commands)));
+    let days = cluster.client.json(&["get", "gamedays"]).expect("a list");
+    assert_clean("game days", &days.to_string());
+    let name = days["items"][0]["metadata"]["name"].as_str().expect("a game day");
+    for form in ["json", "markdown", "junit"] {
+        assert_clean_command(cluster, &["gameday", "report", name, "-o", form]);
+    }
+    assert_clean(name, &page(cluster, &format!("/gamedays/default/{name}")));
 }
 
 fn assert_clean_reports(cluster: &Cluster, next: &Path) {
@@ -202,6 +251,8 @@ fn no_output_shows_a_planted_credential() {
     let listed = format!("http://{}/stock?token=Planted1Listed", site.address);
     assert_target_has_both_names(&cluster, &listed);
     assert_clean_resources(&cluster);
+    assert_clean_definitions(&cluster, dir.path());
+    assert_clean_game_day(&cluster);
     assert_clean_reports(&cluster, &next);
     for path in PAGES.split(' ') {
         assert_clean(path, &page(&cluster, path));

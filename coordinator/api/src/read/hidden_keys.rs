@@ -11,6 +11,7 @@ use probity_proto::key;
 use serde_json::Value;
 
 /// Clients send these fields back or open them: a definition, the position of a page, and links.
+/// A viewer's definition has lost its credentials before.
 const WHOLE_FIELDS: [&str; 4] = ["continue", "spec", "traceUrl", "url"];
 
 /// Hides the credentials in the URLs of a response.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use probity_api::ErrorCode;
 use probity_proto::names::Name;
-use probity_rpc::access::{ADMINISTER, Caller, READ};
+use probity_rpc::access::{ADMINISTER, CHANGE, Caller, READ};
 
 use super::error::ViewError;
 
@@ -26,6 +26,8 @@ pub struct Rights {
     /// The namespaces that the reader may see. With `None`, the reader may see every namespace, as
     /// well as objects that belong to no namespace.
     namespaces: Option<BTreeSet<String>>,
+    /// The namespaces whose resources the reader may apply. `None`: all.
+    changed: Option<BTreeSet<String>>,
     /// Whether the reader may list access tokens and certificate revocations. The list of tokens
     /// does not include their secrets.
     access: bool,
@@ -36,6 +38,7 @@ impl Scope {
     pub fn of(caller: &Caller) -> Scope {
         let rights = Rights {
             namespaces: caller.namespaces(READ),
+            changed: caller.namespaces(CHANGE),
             access: caller.may_everywhere(ADMINISTER),
         };
         Scope { rights, who: caller.described(), queue: caller.name.clone() }
@@ -64,6 +67,12 @@ impl Scope {
     /// Whether the reader may see objects in this namespace.
     pub fn may_read(&self, namespace: &str) -> bool {
         self.rights.namespaces.as_ref().is_none_or(|all| all.contains(namespace))
+    }
+
+    /// Whether the reader may see the credentials that definitions have in plain text. Only a
+    /// reader that may apply a definition needs all of it.
+    pub fn sees_credentials(&self, namespace: &str) -> bool {
+        self.rights.changed.as_ref().is_none_or(|all| all.contains(namespace))
     }
 
     /// Whether the reader may see all namespaces.

@@ -35,6 +35,7 @@ pub(crate) struct CopiedResource {
     pub(crate) resource: Resource,
     file_gone: bool,
     legacy_defaults: bool,
+    sees_credentials: bool,
 }
 
 pub(crate) enum ResourceStatus {
@@ -121,29 +122,36 @@ pub(crate) fn find_item(
             Some(Picked::made(day))
         }
         (Kind::Resources(ResourceKind::Slo), [namespace, name]) => {
-            find_slo(state, live, namespace, name)
+            find_slo(state, live, namespace, name, scope)
         }
         (Kind::Resources(kind), [namespace, name]) => {
             let found = state.resources.get(&resource_key(kind.name(), namespace, name))?;
-            Some(pick_resource(state, live, found))
+            Some(pick_resource(state, live, found, scope))
         }
         _ => None,
     }
 }
 
 /// Finds an SLO, or one of its objectives. An objective has no document of its own.
-fn find_slo(state: &State, live: &Live<'_>, namespace: &str, name: &str) -> Option<Picked> {
+fn find_slo(
+    state: &State,
+    live: &Live<'_>,
+    namespace: &str,
+    name: &str,
+    scope: &Scope,
+) -> Option<Picked> {
     let stored = state.resources.get(&resource_key(ResourceKind::Slo.name(), namespace, name));
     let Some(mut found) = status::whole(state, namespace, name) else {
-        return stored.map(|stored| pick_resource(state, live, stored));
+        return stored.map(|stored| pick_resource(state, live, stored, scope));
     };
     let (resolved, _) = slo::find(state, namespace, name)?;
     status::describe(state, namespace, name, &mut found);
     (found.alerts, found.silent) = Some(alerts::reach(state, stored.unwrap_or(resolved))).unzip();
     Some(match stored {
-        Some(r) => {
-            Picked::Resource(Box::new(without_spec(live, r)), ResourceStatus::Slo(Box::new(found)))
-        }
+        Some(r) => Picked::Resource(
+            Box::new(without_spec(live, r, scope)),
+            ResourceStatus::Slo(Box::new(found)),
+        ),
         None => Picked::made(status::object(namespace, name, found)),
     })
 }
@@ -154,7 +162,7 @@ pub(crate) fn member(state: &State, live: &Live<'_>, m: &MemberRecord) -> Object
 
 /// Copies a resource out of the state and computes its status, so that another thread can build the
 /// item. The copy omits the field `spec`, because the field `document_json` has the same content.
-pub(crate) fn pick_resource(state: &State, live: &Live<'_>, r: &Resource) -> Picked {
+pub(crate) fn pick_resource(state: &State, live: &Live<'_>, r: &Resource, scope: &Scope) -> Picked {
     let status = match &r.spec {
         Some(Spec::Slo(_)) => status::whole(state, &r.namespace, &r.name)
             .map_or(ResourceStatus::None, |status| ResourceStatus::Slo(Box::new(status))),
@@ -162,11 +170,11 @@ pub(crate) fn pick_resource(state: &State, live: &Live<'_>, r: &Resource) -> Pic
         Some(Spec::Scenario(_)) => ResourceStatus::Scenario(Box::new(scenarios::status(state, r))),
         _ => ResourceStatus::None,
     };
-    Picked::Resource(Box::new(without_spec(live, r)), status)
+    Picked::Resource(Box::new(without_spec(live, r, scope)), status)
 }
 
 /// Copies a resource without its specification.
-pub(crate) fn without_spec(live: &Live<'_>, r: &Resource) -> CopiedResource {
+pub(crate) fn without_spec(live: &Live<'_>, r: &Resource, scope: &Scope) -> CopiedResource {
     let resource = Resource {
         kind: r.kind.clone(),
         namespace: r.namespace.clone(),
@@ -186,13 +194,21 @@ pub(crate) fn without_spec(live: &Live<'_>, r: &Resource) -> CopiedResource {
         resource,
         file_gone: !r.from_browser && live.own_resources.is_gone(&key),
         legacy_defaults: probity_resources::StrictDefault::lacked_by(r).is_some(),
+        sees_credentials: scope.sees_credentials(&r.namespace),
     }
 }
 
-/// A resource as it was applied.
+/// A resource as it was applied. Its credentials are hidden from a reader that may not apply it.
 pub(crate) fn document(copied: CopiedResource) -> Document {
-    let CopiedResource { resource: r, file_gone, legacy_defaults } = copied;
+    let CopiedResource { resource: r, file_gone, legacy_defaults, sees_credentials } = copied;
     let mut applied: Value = serde_json::from_str(&r.document_json).unwrap_or_default();
+    let mut credentials_hidden = false;
+    if !sees_credentials && let Some(kind) = r.resource_kind() {
+        let whole = applied.clone();
+        hidden_fields::hide(kind, "", &mut applied);
+        let paths = ["/spec", "/metadata/annotations", "/metadata/displayName"];
+        credentials_hidden = paths.iter().any(|path| applied.pointer(path) != whole.pointer(path));
+    }
     let mut take = |path: &str| applied.pointer_mut(path).map(Value::take);
     Document {
         api_version: r.resource_kind().map_or(API_VERSION, ResourceKind::api_version).to_owned(),
@@ -208,6 +224,7 @@ pub(crate) fn document(copied: CopiedResource) -> Document {
             from_browser: r.from_browser,
             file_gone,
             legacy_defaults,
+            credentials_hidden,
             annotations: take("/metadata/annotations"),
             display_name: take("/metadata/displayName"),
         },

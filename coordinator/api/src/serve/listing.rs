@@ -228,7 +228,7 @@ impl Probes {
         Current {
             probe: ProbeSum::begin(state, resource, spec),
             assessor: Assessor::default(),
-            copied: items::without_spec(live, resource),
+            copied: items::without_spec(live, resource, &self.query.scope),
             goes_on: after.is_some(),
             after: after.unwrap_or_default(),
             checks: Vec::new(),

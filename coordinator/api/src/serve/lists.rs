@@ -144,7 +144,7 @@ impl List {
                 let rows = state.resources.after(&self.after).take_while(|r| r.kind == kind);
                 self.rows(rows, turn, |r| {
                     (sees(&r.namespace) && query.selects(&r.labels))
-                        .then(|| items::pick_resource(state, live, r))
+                        .then(|| items::pick_resource(state, live, r, &query.scope))
                 })
             }
             Kind::Members => self.rows(state.members.after(&self.after), turn, |m| {

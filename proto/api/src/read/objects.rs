@@ -129,6 +129,10 @@ pub struct Metadata {
     /// True if a probe keeps a more lenient default of an earlier release. `apply` obeys it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub legacy_defaults: bool,
+    /// True if the definition lacks credentials, because the caller may not apply it. `apply`
+    /// rejects such a document.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub credentials_hidden: bool,
     /// The `metadata.annotations` as they were applied.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub annotations: Option<Value>,
