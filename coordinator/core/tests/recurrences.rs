@@ -38,6 +38,22 @@ fn recurrence_rings_again_only_if_it_lasts() {
 }
 
 #[test]
+fn lasting_recurrence_in_the_first_minute_of_a_page_gets_a_new_key() {
+    for (seconds, pages) in [(20, 1), (40, 2), (200, 2)] {
+        let mut on_call = OnCall::new(to(&["pager"]), vec![watched("web", "a", 10, &[])]);
+        on_call.break_(&["web"]);
+        assert_eq!(on_call.run(20), ["pager firing web"]);
+        on_call.break_(&[]);
+        on_call.run(15);
+
+        on_call.break_(&["web"]);
+        let messages = on_call.run(seconds);
+
+        assert_eq!(keys_at_pager(&on_call).len(), pages, "after {seconds} s: {messages:?}");
+    }
+}
+
+#[test]
 fn edit_does_not_delay_the_page_of_a_recurrence() {
     // Without `downFor`, only an SLO watches the two targets.
     for (has_down_for, lasts_s) in [(true, 9), (false, 180)] {

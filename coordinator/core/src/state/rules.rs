@@ -111,4 +111,6 @@ rules! {
     OnlyWhatChanged = 8;
     /// A webhook gets an alert that has ended while it waited in the queue, before its resolve.
     QueuedAlertsArrive = 8;
+    /// A lasting recurrence gets a new key, also if it began in the first minute of the old one.
+    EarlyRecurrencesPage = 8;
 }

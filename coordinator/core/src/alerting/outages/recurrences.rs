@@ -25,7 +25,7 @@ use crate::checks::zones::evaluation::{CountedZone, Evaluation, Pattern};
 use crate::history::recorded;
 use crate::pair_prefix;
 use crate::slo::bad_runs;
-use crate::state::State;
+use crate::state::{Rule, State};
 use crate::table::Record;
 
 /// A recurrence lasts after three times `downFor`. It also needs six rounds of runs, or three
@@ -144,6 +144,15 @@ fn newest_period(
             && !bad_runs::is_partial(runs)
             && runs.last_us.abs_diff(runs.first_us) >= length_us
     })
+}
+
+/// Closes the keys from before the recovery to the alerts of a lasting recurrence.
+pub(super) fn outdate_keys(state: &mut State, key: &str) {
+    if state.follows(Rule::EarlyRecurrencesPage)
+        && let Some(outage) = state.outages.get_mut(key)
+    {
+        outage.last_outdated_key = outage.recovered_after_episode;
+    }
 }
 
 /// Keeps the alert of a lasting recurrence if it has paged some receivers, and has it sent to the

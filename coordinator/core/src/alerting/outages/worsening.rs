@@ -70,10 +70,11 @@ pub(crate) fn follow_results(state: &mut State, key: &Key) {
     } else if let Some(runs) = full_failure(state, outage).or_else(|| further_zones(state, outage))
     {
         begin_again(state, key, Some(runs));
-    } else if let Some(runs) = recurrences::lasting(state, outage)
-        && !recurrences::tell_the_rest(state, key)
-    {
-        begin_again(state, key, Some(runs));
+    } else if let Some(runs) = recurrences::lasting(state, outage) {
+        recurrences::outdate_keys(state, key);
+        if !recurrences::tell_the_rest(state, key) {
+            begin_again(state, key, Some(runs));
+        }
     }
 }
 

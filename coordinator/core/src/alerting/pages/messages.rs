@@ -2,7 +2,7 @@
 //!
 //! An alert is news unless the receiver's open pages have all its outages, at least as urgently.
 //! Only a new key wakes a person. So a key takes only what began in its first minute, and the
-//! recurrences of that, until a user acts on it.
+//! short recurrences of that, until a user acts on it.
 //!
 //! | Time | Alert | The pager gets |
 //! |---|---|---|
@@ -24,7 +24,7 @@ use crate::alerting::alerts::failure::{self, HasFailure, TOGETHER_US};
 use crate::alerting::alerts::labels::{self, Labels};
 use crate::alerting::incidents::coverage;
 use crate::alerting::muting::silences;
-use crate::alerting::outages::{ending, subjects};
+use crate::alerting::outages::{ending, subjects, worsening};
 use crate::alerting::outbox::stage::Stage;
 use crate::alerting::recipients::routes::BY_INCIDENT;
 use crate::slo::bad_runs;
@@ -150,14 +150,18 @@ impl<'a> Notified<'a> {
         let began_us = if was_muted { new.episode.routed_at_us } else { new.episode.onset() };
         let began_us = began_us.max(self.unnotified_since_us(new).unwrap_or(0));
         let recurred = self.about(new, |_| !failure::has_spread(new.episode));
+        let outages = subjects::outages_of(self.state, new.episode);
+        let own = outages.filter(|outage| worsening::stands_for(new.episode, outage));
+        let last_outdated_key = own.map(|outage| outage.last_outdated_key).max().unwrap_or(0);
         self.pages.values().rfind(|page| {
             let row = page.first.row;
             let is_related =
                 row.group_labels == *labels || page.incidents.contains(&new.incident());
             let is_same_news = began_us <= page.opened_at_us + TOGETHER_US
                 || recurred.is_some_and(|old| old.row.group == row.group);
+            let is_outdated = (1..=last_outdated_key).contains(&row.group);
             is_related
-                && (is_same_news && !page.is_silenced && self.fits(page.first, new)
+                && (is_same_news && !is_outdated && !page.is_silenced && self.fits(page.first, new)
                     || bugs::is_active(Bug::OldKeyTakesAll))
         })
     }
