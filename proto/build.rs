@@ -13,7 +13,12 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .btree_map(["."])
         // Several threads keep, send and write these messages at the same time. With `Bytes`
         // fields, they share the data instead of copying it.
-        .bytes([".probity.v1.RaftEntry", ".probity.v1.AssignmentRecord"])
+        .bytes([
+            ".probity.v1.RaftEntry",
+            ".probity.v1.AssignmentRecord",
+            ".probity.v1.ArchivedRecord",
+            ".probity.v1.ArchiveIndex",
+        ])
         // Box this field: it is rarely set, but as large as all other fields of `Applied` together.
         .boxed(".probity.v1.Applied.token")
         .boxed(".probity.v1.Command.browser_edit")
@@ -27,6 +32,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .boxed(".probity.v1.CheckRecord.late_runs")
         .boxed(".probity.v1.CheckRecord.zones")
         .boxed(".probity.v1.CheckRecord.closed")
+        .boxed(".probity.v1.EpisodeRecord.closed")
         .boxed(".probity.v1.RetiredCheckRecord.closed")
         .boxed(".probity.v1.Resource.written")
         .boxed(".probity.v1.DrillAssignment.journey")

@@ -4,6 +4,7 @@
 pub(crate) mod durations;
 pub(crate) mod help;
 mod output;
+pub(crate) mod span;
 pub(crate) mod verbs;
 
 use std::path::PathBuf;
@@ -379,6 +380,8 @@ pub(crate) struct AuditArgs {
     /// Show only changes of this object, as KIND/NAME
     #[arg(long = "for", value_name = "KIND/NAME")]
     pub(crate) subject: Option<String>,
+    #[command(flatten)]
+    pub(crate) span: span::SpanArgs,
 }
 
 #[derive(Debug, Subcommand)]

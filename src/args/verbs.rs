@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 
 use super::durations::positive_duration;
+use super::span::SpanArgs;
 use crate::client::kind::Kind;
 use crate::client::names::Query;
 use crate::outcome::Fail;
@@ -22,6 +23,8 @@ pub(crate) struct GetArgs {
     /// List only resources or probers with these labels, such as team=shop,env=prod
     #[arg(short = 'l', long, value_name = "SELECTOR")]
     pub(crate) selector: Option<String>,
+    #[command(flatten)]
+    pub(crate) span: SpanArgs,
     /// Keep running, and show changes
     #[arg(short, long)]
     pub(crate) watch: bool,

@@ -109,14 +109,20 @@ impl Api {
     /// Fetches the JSON at the URL path `path`. If the result is paginated, fetches all pages and
     /// joins them.
     pub(crate) async fn read(&mut self, path: &str) -> Result<Value, Fail> {
+        let lacks_files = |page: &Value| page["asOf"]["missingFiles"].is_number();
         let mut value = self.page(path).await?;
+        let mut is_incomplete = lacks_files(&value);
         while let Some(next) = value.as_object_mut().and_then(|o| o.remove("continue")) {
             let (from, joint) = (
                 encode(next.as_str().unwrap_or_default()),
                 if path.contains('?') { '&' } else { '?' },
             );
             let more = self.page(&format!("{path}{joint}continue={from}")).await?;
+            is_incomplete |= lacks_files(&more);
             append(&mut value, more);
+        }
+        if is_incomplete {
+            print_err!("warning: the list is incomplete: this coordinator lacks history files");
         }
         if self.stale && !self.has_noted_staleness {
             self.has_noted_staleness = true;

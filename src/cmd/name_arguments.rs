@@ -74,7 +74,7 @@ async fn resolve_subject(api: &mut Api, subject: &mut String) -> Result<(), Fail
 
 fn subject_of(command: &mut Command) -> Option<&mut String> {
     if let Command::Events(EventsArgs { subject, .. })
-    | Command::Audit(AuditArgs { subject })
+    | Command::Audit(AuditArgs { subject, .. })
     | Command::Annotate(AnnotateArgs { subject, .. }) = command
     {
         return subject.as_mut();

@@ -41,6 +41,7 @@ fn stored() -> BTreeMap<&'static str, Reencode> {
         DrillNoticeRecord DrillRecord DrillRunRecord DrillScheduleRecord ExternalAlertsRecord
         ScenarioRecord OutageRecord CheckAlertsRecord DepartedProberRecord InvitedProberRecord
         MaintenanceWindowRecord ObjectiveRecord PlacementPassRecord DeletedReceiverRecord
+        ArchivedRecord ArchivedRecords ArchiveShelfRecord ArchivedIncident ArchivedGameDay
     }
 }
 

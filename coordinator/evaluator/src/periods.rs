@@ -11,7 +11,7 @@
 //! | `.xxxxx...x...` | two |
 //! | `.x...xx.....x` | one, scattered: up to five good runs may lie between short failures |
 //!
-//! A period has no counts of its own. [`RunHistory::count`] counts the time that a text names, so a
+//! A period has no counts of its own. [`Streak::runs_in`] counts the time that a text names, so a
 //! count and its time cannot disagree.
 
 use std::collections::BTreeSet;
@@ -84,15 +84,6 @@ impl Period {
     }
 }
 
-/// The runs in some time.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Counts {
-    /// Those that failed, or were too slow.
-    pub bad: u64,
-    /// The others.
-    pub good: u64,
-}
-
 /// The runs of one check, and the failures among them.
 #[derive(Debug, Clone)]
 pub struct RunHistory {
@@ -113,6 +104,11 @@ impl RunHistory {
     /// Says that a zone no longer runs the check, so that any later good run ends its failure.
     pub fn add_former_zone(&mut self, zone: usize) {
         self.former_zones.push(zone);
+    }
+
+    /// The runs of all probers.
+    pub fn streaks(&self) -> &[Streak] {
+        &self.streaks
     }
 
     /// The failures of all zones. Those of one zone are in order.
@@ -217,16 +213,6 @@ impl RunHistory {
     fn of_failing_zones(&self) -> impl Iterator<Item = &Streak> + Clone {
         let zones = BTreeSet::from_iter(self.failures.iter().map(|failure| failure.zone));
         self.streaks.iter().filter(move |streak| zones.contains(&streak.zone))
-    }
-
-    /// The runs of some zones in a time.
-    pub fn count(&self, zones: &[usize], time_us: &Range<i64>) -> Counts {
-        let mut counts = Counts::default();
-        for streak in self.streaks.iter().filter(|streak| zones.contains(&streak.zone)) {
-            let sum = if streak.is_bad { &mut counts.bad } else { &mut counts.good };
-            *sum += streak.runs_in(time_us);
-        }
-        counts
     }
 
     /// Whether a failure has no later result, and the results of other zones do not replace it.

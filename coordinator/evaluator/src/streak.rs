@@ -7,7 +7,7 @@ use std::ops::Range;
 const LASTING_RUNS: u64 = 5;
 
 /// Consecutive runs of one prober with one outcome.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Streak {
     /// The position of the prober. Its streaks are in order, and do not overlap.
     pub prober: usize,

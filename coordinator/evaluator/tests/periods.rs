@@ -1,7 +1,7 @@
 //! Makes periods from the runs of probers. Each character of a history is one run, 10 s after the
 //! previous one: `.` is good, `x` bad, and `_` missing.
 
-use probity_evaluator::periods::{Counts, Extent, Period, RunHistory, Streak, overlap};
+use probity_evaluator::periods::{Extent, Period, RunHistory, Streak, overlap};
 
 const INTERVAL: i64 = 10_000_000;
 
@@ -103,11 +103,15 @@ fn single_bad_runs_are_errors_in_any_number_of_zones() {
 fn counts_belong_to_their_time_and_zones() {
     let run_history = run_history("..x...x..|.........|....xx...");
 
-    assert_eq!(
-        run_history.count(&[0, 2], &(2 * INTERVAL..7 * INTERVAL)),
-        Counts { bad: 4, good: 6 }
-    );
-    assert_eq!(run_history.count(&[0, 2], &(7 * INTERVAL..i64::MAX)), Counts { bad: 0, good: 4 });
+    let count = |time_us: std::ops::Range<i64>| {
+        [true, false].map(|is_bad| {
+            let own = run_history.streaks().iter().filter(|s| s.zone != 1 && s.is_bad == is_bad);
+            own.map(|streak| streak.runs_in(&time_us)).sum::<u64>()
+        })
+    };
+
+    assert_eq!(count(2 * INTERVAL..7 * INTERVAL), [4, 6]);
+    assert_eq!(count(7 * INTERVAL..i64::MAX), [0, 4]);
 }
 
 #[test]

@@ -4,16 +4,20 @@
 use axum::Router;
 use axum::extract::{Path, Query};
 use axum::routing::get;
-use probity_api::ErrorCode;
+use probity_api::{ErrorCode, Incident, List};
 use probity_coordinator_api as api;
 use probity_coordinator_api::zones::TableQuery;
 use probity_pages::Fleet;
 use serde::Deserialize;
 
 use super::forms::choices;
-use super::reader::page;
+use super::reader::{Reader, page};
 use super::shared::Shared;
+use super::viewers::Problem;
 use crate::status_page;
+
+/// The list of incidents shows this many beside the open ones.
+const LATEST_INCIDENTS_MAX: usize = 500;
 
 pub(super) fn router() -> Router<Shared> {
     Router::new()
@@ -48,8 +52,23 @@ page!(slos(reader, Query(filter) => Query<Filter>) {
 });
 
 page!(incidents(reader, Query(filter) => Query<Filter>) {
-    Ok(probity_pages::incidents(&reader.site, &reader.all().await?, &filter.q))
+    let found = match filter.q.as_str() {
+        "" => latest_incidents(&reader).await?,
+        _ => reader.all().await?,
+    };
+    Ok(probity_pages::incidents(&reader.site, &found, &filter.q))
 });
+
+/// Reads the latest incidents, and all open ones. A search also reads older ones.
+async fn latest_incidents(reader: &Reader) -> Result<List<Incident>, Problem> {
+    let mut latest = reader.list::<Incident>(&format!("limit={LATEST_INCIDENTS_MAX}")).await?;
+    if latest.next.is_some() {
+        let oldest = latest.items.last().map_or(0, |incident| incident.status.number);
+        let open = reader.all_of::<Incident>("since=0s").await?.items;
+        latest.items.extend(open.into_iter().filter(|incident| incident.status.number < oldest));
+    }
+    Ok(latest)
+}
 
 page!(game_days(reader, Query(filter) => Query<Filter>) {
     let scenarios = reader.all().await?;

@@ -145,10 +145,15 @@ impl Reader {
 
     /// Reads all objects of a kind.
     pub(super) async fn all<S: Listed>(&self) -> Result<List<S>, Problem> {
-        let mut all = self.list("").await?;
+        self.all_of("").await
+    }
+
+    /// Reads all objects of a kind that `query` selects.
+    pub(super) async fn all_of<S: Listed>(&self, query: &str) -> Result<List<S>, Problem> {
+        let mut all = self.list(query).await?;
         for _ in 1..LIST_PAGES_MAX {
             let Some(next) = &all.next else { break };
-            let page = self.list(&format!("continue={}", encode(next))).await?;
+            let page = self.list(&format!("{query}&continue={}", encode(next))).await?;
             all.items.extend(page.items);
             all.next = page.next;
         }

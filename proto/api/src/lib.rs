@@ -41,6 +41,7 @@ pub use probity_proto::names::OWNER;
 pub use read::csv;
 pub use read::objects::*;
 pub use read::records::*;
+pub use read::span::{InvalidSpanEnd, SpanEnd, TimeSpan};
 pub use resources::applies::*;
 pub use resources::changes::*;
 pub use resources::forms::*;

@@ -93,7 +93,8 @@ fn summary(status: &Status) -> Vec<Line> {
     }
     lines.extend(status.unnotified_probes.iter().map(|l| format!("warning   {l}").into()));
     let differing = status.differing_settings.iter().chain(&status.differing_files);
-    lines.extend(differing.map(|line| format!("note      {line}").into()));
+    let notes = differing.chain(&status.dropped_records);
+    lines.extend(notes.map(|line| format!("note      {line}").into()));
     for name in &status.game_days.running {
         lines.push(format!("game day  {name} is running").into());
     }

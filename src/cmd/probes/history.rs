@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use probity_api::{History, Series, uptime_percent};
+use probity_api::{History, Series, TimeSpan, uptime_percent};
 
 use crate::Outcome;
 use crate::args::{Format, HistoryArgs};
@@ -19,10 +19,15 @@ const BARS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█']
 pub(crate) async fn show(api: &mut Api, args: HistoryArgs, format: Format) -> Outcome {
     let found = lookup::find(api, &args.name.query(&[Kind::PROBE])?).await?;
     let name = &found.name;
-    let [since_s, step_s] =
-        [args.since, args.step.unwrap_or(args.since / COLUMNS)].map(|us| us.div_ceil(1_000_000));
+    let HistoryArgs { since, until, .. } = args;
+    let span = TimeSpan { since: Some(since), until };
+    let length_us = span.length_us(jiff::Timestamp::now().as_microsecond()).unwrap_or(0);
+    let step_s = args.step.unwrap_or(length_us.unsigned_abs() / COLUMNS).div_ceil(1_000_000);
     let (namespace, probe) = (encode(&api.namespace), encode(name));
-    let mut path = format!("/api/v1/history/{namespace}/{probe}?since={since_s}s&step={step_s}s");
+    let mut path = format!("/api/v1/history/{namespace}/{probe}?since={since}&step={step_s}s");
+    if let Some(until) = until {
+        path.push_str(&format!("&until={until}"));
+    }
     if let Some(target) = args.target.as_ref().or(found.target.as_ref()) {
         path.push_str(&format!("&target={}", encode(target)));
     }

@@ -1,6 +1,7 @@
 //! The options of `probity history`.
 
 use clap::Args;
+use probity_api::SpanEnd;
 
 use crate::args::verbs::NameArgs;
 
@@ -10,12 +11,15 @@ use crate::args::verbs::NameArgs;
 pub(crate) struct HistoryArgs {
     #[command(flatten)]
     pub(crate) name: NameArgs,
-    /// How far to look back, at most 90d
-    #[arg(long, default_value = "24h", value_name = "DURATION")]
-    #[arg(value_parser = probity_proto::units::parse_duration)]
-    pub(crate) since: u64,
+    /// Start of the period, which has at most 90d: a duration before --until, a date in UTC such as
+    /// 2026-12-01, or a time such as 2026-12-01T08:00:00Z
+    #[arg(long, default_value = "24h", value_name = "TIME")]
+    pub(crate) since: SpanEnd,
+    /// End of the period; a duration counts back from now [default: now]
+    #[arg(long, value_name = "TIME")]
+    pub(crate) until: Option<SpanEnd>,
     /// Time per character of the chart; rounded up to a multiple of 5m, or of 1h for older data
-    /// [default: --since divided by 48]
+    /// [default: the period divided by 48]
     #[arg(long, value_name = "DURATION", value_parser = probity_proto::units::parse_duration)]
     pub(crate) step: Option<u64>,
     /// Show only this target of the probe; a target's key is its address by default

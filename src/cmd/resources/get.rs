@@ -115,6 +115,7 @@ fn path(api: &Api, kind: Kind, args: &GetArgs, format: Format) -> Result<String,
                 crate::cmd::shared::apply::selector(selector)?;
                 query.push(format!("selector={}", encode(selector)));
             }
+            query.extend(args.span.parameters());
             format!("/api/v1/{}", kind.plural())
         }
     };
@@ -130,7 +131,7 @@ pub(crate) async fn list(api: &mut Api, kind: Kind, format: Format) -> Outcome {
 /// Prints the audit log, oldest first. If the user gave no namespace, the output covers all
 /// namespaces that the user may see.
 pub(crate) async fn audit(api: &mut Api, args: AuditArgs, format: Format) -> Outcome {
-    let mut query = Vec::new();
+    let mut query = args.span.parameters();
     if api.namespace_given {
         query.push(format!("namespace={}", encode(&api.namespace)));
     }

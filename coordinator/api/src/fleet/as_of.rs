@@ -14,5 +14,6 @@ pub(crate) fn as_of(state: &State, live: &Live<'_>) -> AsOf {
         time: timestamp(state.now()),
         age_seconds: seconds_u(live.age_us),
         member: members::member_name(state, live.status.identity.id),
+        missing_files: 0,
     }
 }

@@ -285,6 +285,13 @@ pub fn game_day(state: &State, d: &GameDayRecord) -> Object<wire::GameDay> {
     })
 }
 
+/// A game day with its lanes.
+pub(crate) fn with_lanes(state: &State, day: &GameDayRecord) -> Object<wire::GameDay> {
+    let mut object = game_day(state, day);
+    object.status.lanes = Some(lanes(state, day));
+    object
+}
+
 fn page(state: &State, plan: &GameDayPlan, page: &GameDayPage) -> wire::GameDayPage {
     let is_its =
         |s: &&PlannedStep| page.step == *if s.group.is_empty() { &s.name } else { &s.group };

@@ -210,6 +210,24 @@ fn outage_of_a_resolved_alert_is_failing_while_its_runs_fail_again() {
 }
 
 #[test]
+fn closed_outage_reads_the_same_without_the_recorded_runs() {
+    let mut lab = Lab::new(&["ams", "fra"], &[""]);
+    let read = |lab: &Lab| {
+        let first = lab.state.episodes.iter().next().expect("an episode");
+        let outage = alerts::episode(&lab.state, first).status.outage.expect("an outage");
+        (first.closed.is_some(), serde_json::json!(outage))
+    };
+    lab.run("....xxxxxx........................", "");
+    let (_, at_the_end) = read(&lab);
+
+    lab.run(&".".repeat(20), "");
+    lab.state.open_history.remove("default/shop");
+    lab.state.past_runs.remove("default/shop");
+
+    assert_eq!(read(&lab), (true, at_the_end));
+}
+
+#[test]
 fn failure_of_one_zone_is_named() {
     let mut lab = Lab::new(&["ams", "fra", "lon"], &[""]);
 

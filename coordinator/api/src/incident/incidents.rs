@@ -4,20 +4,23 @@
 use std::collections::BTreeMap;
 
 use probity_api::{self as wire, Object};
+use probity_coordinator_node::ProposeError;
 use probity_core::State;
 use probity_core::alerting::failure::HasFailure;
-use probity_core::alerting::incidents::{self, Incident};
+use probity_core::alerting::incidents::Incident;
 use probity_core::alerting::outage::{self, Status};
 use probity_core::alerting::{news, words};
 use probity_proto::v1::EpisodeRecord;
 
+use super::lookup::{self, Asked};
 use super::timeline;
 use crate::alerting::alerts;
 use crate::health::evidence;
 use crate::read::convert::timestamp;
+use crate::read::error::ViewError;
+use crate::read::incremental::StateReader;
 use crate::read::item::named;
 use crate::read::owner_texts::{shown_name, with_display_name};
-use crate::read::scope::Scope;
 
 /// Maximum number of alerts of an incident in a list.
 const LISTED_ALERTS_MAX: usize = 5;
@@ -25,24 +28,20 @@ const LISTED_ALERTS_MAX: usize = 5;
 const ALERTS_MAX: usize = 100;
 
 /// An incident as an item of a list.
-pub(crate) fn listed(
-    state: &State,
-    incident: &Incident<'_>,
-    scope: &Scope,
-) -> Option<Object<wire::Incident>> {
-    let seen = incident.within(|namespace| scope.may_read(namespace))?;
-    Some(object(state, &seen, LISTED_ALERTS_MAX))
+pub(crate) fn listed(state: &State, incident: &Incident<'_>) -> Object<wire::Incident> {
+    object(state, incident, LISTED_ALERTS_MAX)
 }
 
-/// The incident of the episode with this number.
-pub(crate) fn find(
-    state: &State,
-    namespace: &str,
-    number: u64,
-    scope: &Scope,
-) -> Option<Object<wire::Incident>> {
-    let incident = incidents::find(state, namespace, number)?;
-    Some(in_full(state, &incident.within(|namespace| scope.may_read(namespace))?))
+/// Reads one incident, with its timeline.
+pub(crate) async fn find(
+    node: &impl StateReader,
+    asked: Asked,
+) -> Result<Result<Object<wire::Incident>, ViewError>, ProposeError> {
+    let found = lookup::read(node, asked, |state, incident, _| Some(in_full(state, incident)));
+    Ok(found.await?.map(|(mut object, notes)| {
+        timeline::add_notes(&mut object.status.timeline, &notes);
+        object
+    }))
 }
 
 /// An incident with its timeline.

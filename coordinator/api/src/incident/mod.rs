@@ -1,5 +1,6 @@
 //! Incidents, with their timelines.
 
 pub(crate) mod incidents;
+pub(crate) mod lookup;
 pub(crate) mod page_data;
 mod timeline;

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use probity_api::{self as wire, Episode, Object};
-use probity_coordinator_node::{Live, Node, ProposeError};
+use probity_coordinator_node::{Node, ProposeError};
 use probity_core::State;
 use probity_core::alerting::failure::HasFailure;
 use probity_core::alerting::outage::{self, Status};
@@ -14,8 +14,10 @@ use probity_proto::alert_source::{AlertSource, HasSource};
 use probity_proto::v1::EpisodeRecord;
 
 use super::incidents::in_full;
+use super::lookup::{self, Asked};
+use super::timeline;
 use crate::alerting::alerts;
-use crate::read::error::{ViewError, not_found};
+use crate::read::error::ViewError;
 use crate::read::owner_texts::{shown_name, with_display_name};
 use crate::read::scope::Scope;
 
@@ -53,16 +55,15 @@ pub(crate) async fn incident(
     if let Err(refused) = scope.must_see(&namespace) {
         return Ok(Err(refused));
     }
-    let missing = not_found(format!(
-        "incident {number} of namespace {namespace} does not exist; only the latest 500 are kept"
-    ));
-    let scope = scope.clone();
-    let look = move |state: &State, _: &Live<'_>| find(state, &namespace, number, &scope);
-    Ok(node.query(look).await?.ok_or(missing))
+    let found = lookup::read(node, Asked { scope: scope.clone(), namespace, number }, render);
+    Ok(found.await?.map(|(mut page, notes)| {
+        timeline::add_notes(&mut page.whole.status.timeline, &notes);
+        page
+    }))
 }
 
-fn find(state: &State, namespace: &str, number: u64, scope: &Scope) -> Option<Incident> {
-    let incident = incidents::find(state, namespace, number)?.within(|of| scope.may_read(of))?;
+fn render(state: &State, incident: &incidents::Incident<'_>, asked: &Asked) -> Option<Incident> {
+    let (namespace, number) = (asked.namespace.as_str(), asked.number);
     let asked = incident.own().filter(|episode| episode.namespace == namespace);
     let asked = asked.min_by_key(|episode| episode.number != number)?.clone();
     let is_failing =
@@ -85,7 +86,7 @@ fn find(state: &State, namespace: &str, number: u64, scope: &Scope) -> Option<In
     Some(Incident {
         affected,
         affected_more,
-        whole: in_full(state, &incident),
+        whole: in_full(state, incident),
         asked,
         main: alerts::episode(state, &with_display_name(state, main)),
         probe: probe.map(str::to_owned),

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use probity_api::{IncidentEvent, IncidentEventKind as Kind};
 use probity_core::State;
 use probity_core::alerting::incidents::Incident;
+use probity_core::alerting::incidents::archive::PROBERS_BEFORE_US;
 use probity_core::annotations::is_note;
 use probity_proto::times::duration;
 use probity_proto::v1::{AnnotationRecord, Ending, EpisodeEvent, EpisodeEventKind, EpisodeRecord};
@@ -16,18 +17,22 @@ use crate::read::convert::{text, timestamp};
 
 /// A long timeline keeps this many entries at each end.
 const END_MAX: usize = 100;
-/// A prober that came or went this long before an incident may explain it.
-const PROBERS_BEFORE_US: i64 = 300_000_000;
 /// The rollout of a large fleet must not bury the other entries.
 const PROBER_ENTRIES_MAX: usize = 20;
 
-/// The notes on any episode of an incident, oldest first.
-pub(crate) fn notes<'a>(state: &'a State, incident: &Incident<'_>) -> Vec<&'a AnnotationRecord> {
+/// The namespace and the subject of the notes on any episode of an incident.
+pub(super) fn note_subjects(incident: &Incident<'_>) -> BTreeSet<(String, String)> {
     let numbers = incident.own().flat_map(|e| [(e, e.number), (e, incident.number())]);
-    let subjects: BTreeSet<(&str, String)> =
-        numbers.map(|(e, number)| (e.namespace.as_str(), format!("Incident/{number}"))).collect();
+    numbers.map(|(e, number)| (e.namespace.clone(), format!("Incident/{number}"))).collect()
+}
+
+/// The notes in the state that have one of these subjects, oldest first.
+pub(super) fn notes<'a>(
+    state: &'a State,
+    subjects: &BTreeSet<(String, String)>,
+) -> Vec<&'a AnnotationRecord> {
     let notes = state.annotations.iter().filter(|annotation| is_note(&annotation.subject));
-    notes.filter(|a| subjects.contains(&(a.namespace.as_str(), a.subject.clone()))).collect()
+    notes.filter(|a| subjects.contains(&(a.namespace.clone(), a.subject.clone()))).collect()
 }
 
 /// The timeline, oldest first.
@@ -68,17 +73,29 @@ pub(crate) fn of(state: &State, incident: &Incident<'_>) -> Vec<IncidentEvent> {
             }
         }
     }
-    for note in notes(state, incident) {
-        let by = if note.author.is_empty() { &note.actor } else { &note.author };
-        let text = format!("{by}: {}", note.text);
-        entries.push(IncidentEvent { by: Some(by.clone()), ..entry(note.at_us, Kind::Note, text) });
-    }
+    entries.extend(notes(state, &note_subjects(incident)).into_iter().map(of_note));
     entries.extend(of_probers(state, incident));
+    sort_and_shorten(&mut entries);
+    entries
+}
+
+/// Adds the notes that have left the state to a timeline.
+pub(super) fn add_notes(entries: &mut Vec<IncidentEvent>, notes: &[AnnotationRecord]) {
+    entries.extend(notes.iter().map(of_note));
+    sort_and_shorten(entries);
+}
+
+fn sort_and_shorten(entries: &mut Vec<IncidentEvent>) {
     entries.sort_by_key(|entry| entry.at);
     if entries.len() > 2 * END_MAX {
         entries.drain(END_MAX..entries.len() - END_MAX);
     }
-    entries
+}
+
+fn of_note(note: &AnnotationRecord) -> IncidentEvent {
+    let by = if note.author.is_empty() { &note.actor } else { &note.author };
+    let text = format!("{by}: {}", note.text);
+    IncidentEvent { by: Some(by.clone()), ..entry(note.at_us, Kind::Note, text) }
 }
 
 /// What happened to probers shortly before and during an incident.

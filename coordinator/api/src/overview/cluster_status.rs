@@ -7,6 +7,7 @@ use probity_api::{self as wire, Problem};
 use probity_coordinator_node::Live;
 use probity_core::alerting::holds::{self, Mute};
 use probity_core::alerting::{AlertSource, HasSource};
+use probity_core::history::archive::namespace_of;
 use probity_core::{Key, State, gameday, invited, number_key, resource_key};
 use probity_proto::v1::*;
 
@@ -276,6 +277,7 @@ pub(crate) fn head(state: &State, live: &Live<'_>, scope: &Scope) -> Head {
         muted: mutes.map(to_mute).collect(),
         span_exports: span_exports::of_members(state, live),
         differing_settings: differing_settings(state),
+        dropped_records: dropped_records(state, scope),
         differing_files: files
             .map(|(_, line)| line)
             .chain(without_files(state, live, scope))
@@ -317,6 +319,31 @@ fn without_files(state: &State, live: &Live<'_>, scope: &Scope) -> Vec<String> {
         line
     };
     groups.into_iter().take(LISTED_MAX).map(line).collect()
+}
+
+/// One sentence for each kind and namespace that has lost old records to the size limit.
+fn dropped_records(state: &State, scope: &Scope) -> Vec<String> {
+    let line = |shelf: &ArchiveShelfRecord| {
+        let owner = match namespace_of(&shelf.share) {
+            "" if scope.is_whole() => "the cluster".to_owned(),
+            namespace if scope.may_read(namespace) => format!("namespace {namespace}"),
+            _ => return None,
+        };
+        let (loss, until_us) = match (shelf.dropped_until_us, shelf.details_dropped_until_us) {
+            (0, 0) => return None,
+            (0, until_us) => ("have lost their details", until_us),
+            (until_us, _) => ("are dropped, and later ones have lost their details", until_us),
+        };
+        let records = match shelf.kind() {
+            ArchiveKind::Incident => "incidents",
+            ArchiveKind::Note => "incident notes",
+            ArchiveKind::GameDay => "game days",
+            ArchiveKind::Audit => "audit records",
+        };
+        let until = timestamp(until_us).strftime("%Y-%m-%d").to_string();
+        Some(format!("the archive is full: {records} of {owner} up to {until} {loss}"))
+    };
+    state.archive_shelves.iter().filter_map(line).take(LISTED_MAX).collect()
 }
 
 fn to_mute(mute: Mute) -> wire::Mute {
@@ -397,6 +424,21 @@ mod tests {
 
     use super::*;
     use crate::serve::fixed_state::FixedState;
+
+    #[test]
+    fn status_names_the_records_that_the_size_limit_has_shortened() {
+        let mut state = State::new();
+        state.archive_shelves.put(ArchiveShelfRecord {
+            share: "shop".to_owned(),
+            details_dropped_until_us: 1_780_272_000_000_000,
+            ..ArchiveShelfRecord::default()
+        });
+
+        let lines = dropped_records(&state, &Scope::of(&Caller::local(String::new())));
+
+        let loss = "incidents of namespace shop up to 2026-06-01 have lost their details";
+        assert_eq!(lines, [format!("the archive is full: {loss}")]);
+    }
 
     #[test]
     fn status_names_alerts_and_routes_that_notify_nobody() {

@@ -1,5 +1,6 @@
 //! What all reads share: scopes, paging, errors, and reading the state in short pieces.
 
+pub(crate) mod archive;
 pub(crate) mod convert;
 pub(crate) mod error;
 pub(crate) mod hidden_keys;

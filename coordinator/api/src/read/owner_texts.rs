@@ -2,8 +2,10 @@
 //! and a runbook. They are read from the stored document whenever the alert is shown, so a
 //! correction applies at once.
 
+use std::collections::BTreeSet;
+
 use probity_api::Metadata;
-use probity_core::alerting::words;
+use probity_core::alerting::{news, words};
 use probity_core::{State, resource_key, slo};
 use probity_proto::ResourceKind;
 use probity_proto::alert_source::{AlertSource, HasSource};
@@ -61,6 +63,29 @@ fn annotations(state: &State, episode: &EpisodeRecord) -> [Option<Value>; 2] {
         | AlertSource::Prober(_)
         | AlertSource::Fleet
         | AlertSource::Member(_) => [None, None],
+    }
+}
+
+/// Copies the metadata of the probes and SLOs of archived episodes into their own state, `to`.
+pub(crate) fn copy(state: &State, episodes: &[EpisodeRecord], to: &mut State) {
+    let mut keys = BTreeSet::new();
+    for episode in episodes {
+        let key =
+            |kind: ResourceKind, name: &str| resource_key(kind.name(), &episode.namespace, name);
+        keys.insert(key(ResourceKind::Slo, slo::slo_name(&episode.slo)));
+        keys.extend(news::probe_of(state, episode).map(|probe| key(ResourceKind::Probe, probe)));
+    }
+    for resource in keys.iter().filter_map(|key| state.resources.get(key)) {
+        let texts = ["annotations", DISPLAY_NAME].into_iter();
+        let texts = texts.filter_map(|key| Some((key.to_owned(), metadata(resource, key)?)));
+        let document = serde_json::json!({"metadata": Value::Object(texts.collect())});
+        to.resources.put(Resource {
+            kind: resource.kind.clone(),
+            namespace: resource.namespace.clone(),
+            name: resource.name.clone(),
+            document_json: document.to_string(),
+            ..Resource::default()
+        });
     }
 }
 

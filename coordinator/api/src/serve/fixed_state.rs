@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use probity_coordinator_node::history_files::HistoryFiles;
 use probity_coordinator_node::query_times::{QueryTimes, thread_time};
 use probity_coordinator_node::{Live, ProposeError};
 use probity_core::State;
@@ -19,6 +20,7 @@ use crate::read::scope::Scope;
 pub struct FixedState {
     pub(crate) state: State,
     pub(crate) status: Status,
+    pub(crate) files: Option<HistoryFiles>,
     /// One entry for each call of `read_state`: the `name` that the caller passed, and the CPU time
     /// that the call took.
     pub looks: std::sync::Mutex<Vec<(&'static str, Duration)>>,
@@ -76,6 +78,10 @@ pub(crate) fn with_live<T>(
 }
 
 impl StateReader for FixedState {
+    fn history_files(&self) -> Option<HistoryFiles> {
+        self.files.clone()
+    }
+
     fn read_state<T: Send + 'static>(
         &self,
         name: &'static str,
@@ -102,6 +108,7 @@ impl FixedState {
         FixedState {
             state,
             status: follower(),
+            files: None,
             looks: Default::default(),
             guard: QueryTimes::default(),
         }

@@ -13,12 +13,10 @@ use serde_json::Value;
 use crate::alerting::{alerts, maintenance};
 use crate::fleet::members;
 use crate::gameday::{game_days, scenarios};
-use crate::incident::incidents;
 use crate::read::convert::{text, time, timestamp, undo};
 use crate::read::hidden_keys::with_real_key;
 use crate::read::item::{Item, named};
 use crate::read::kind::Kind;
-use crate::read::scope::Scope;
 use crate::slo::status;
 
 /// The data that one item needs from the state. The replica's thread copies it, and another thread
@@ -77,13 +75,12 @@ impl Picked {
 }
 
 /// Looks up one object in the state, by its kind and path. Does not handle probes and probers: see
-/// `listing.rs` for those.
+/// `listing.rs` for those. Incidents have their own lookup.
 pub(crate) fn find_item(
     state: &State,
     live: &Live<'_>,
     kind: Kind,
     path: &[String],
-    scope: &Scope,
 ) -> Option<Picked> {
     match (kind, path) {
         (Kind::Members, [name]) => {
@@ -101,9 +98,6 @@ pub(crate) fn find_item(
                 named.into_iter().min_by_key(|a| (a.state() != AlertState::Firing, a.since_us))?;
             Some(Picked::made(alerts::alert(state, found)))
         }
-        (Kind::Incidents, [namespace, number]) => {
-            incidents::find(state, namespace, number.parse().ok()?, scope).map(Picked::made)
-        }
         (Kind::Drills, [namespace, probe]) => {
             let found = state.drills.get(&path_key([namespace, probe]))?;
             Some(Picked::made(crate::gameday::drills::drill(state, found)))
@@ -113,8 +107,7 @@ pub(crate) fn find_item(
         }
         (Kind::GameDays, [namespace, name]) => {
             let found = state.game_days.get(&path_key([namespace, name]))?;
-            let mut day = game_days::game_day(state, found);
-            day.status.lanes = Some(game_days::lanes(state, found));
+            let mut day = game_days::with_lanes(state, found);
             // The leader exports the trace when the game day ends.
             if found.ended_at_us != 0 {
                 day.status.trace_url = live.own_traces.and_then(|to| to.trace(&found.trace_id));

@@ -1,5 +1,6 @@
 //! Builds the API's lists, such as alerts and events, page by page. Each list item stands for one
-//! record of the state. Probes and probers are listed in `listing.rs`.
+//! record of the state. Probes and probers are listed in `listing.rs`, and incidents, game days
+//! and audit records in `past.rs`.
 //!
 //! Some records hold a document of up to a megabyte, which is slow to convert to JSON. The
 //! replica's thread only copies such a record, and another thread converts it.
@@ -19,11 +20,13 @@ use probity_proto::v1::*;
 use super::hidden_positions::{self, Rows};
 use super::items;
 use super::items::Picked;
+use super::past::{self, Past};
 use super::request::Query;
 use crate::alerting::{alerts, waiting};
 use crate::fleet::as_of::as_of;
 use crate::gameday::game_days;
 use crate::incident::incidents;
+use crate::incident::lookup::Asked;
 use crate::probe::edits::annotation;
 use crate::read::error::{ViewError, bad_request, not_found};
 use crate::read::incremental::{IncrementalRead, StateReader, TimeSlice, run};
@@ -57,6 +60,9 @@ pub(crate) async fn list(
     kind: Kind,
     query: Query,
 ) -> Result<Result<(Content, AsOf), ViewError>, ProposeError> {
+    if let Some(past) = Past::of(kind) {
+        return past::list(node, past, query).await;
+    }
     let mut from = query.from.clone().unwrap_or_default();
     if kind.is_newest_first() && !from.is_empty() && newest_place(&from).is_none() {
         return Ok(Err(bad_request(format!(
@@ -68,7 +74,7 @@ pub(crate) async fn list(
         from = hidden_positions::restore(node, rows, &from).await?;
     }
     let mut after = Key::from(from.as_str());
-    if let (Kind::Events | Kind::Audit, Some(sequence)) = (kind, query.after) {
+    if let (Kind::Events, Some(sequence)) = (kind, query.after) {
         after = after.max(number_key(sequence));
     }
     let page = Page::new(query.size, query.form);
@@ -92,7 +98,7 @@ fn rows_with_targets(kind: Kind) -> Option<Rows> {
 
 /// Converts a position to the form that a client gets.
 fn without_credentials(kind: Kind, place: String) -> String {
-    if matches!(kind, Kind::Episodes | Kind::Incidents) {
+    if kind == Kind::Episodes {
         // Their numbers are unique, so the position needs no key.
         return place.split(' ').next().unwrap_or_default().to_owned();
     }
@@ -136,8 +142,8 @@ impl List {
     ) -> bool {
         let sees = |namespace: &str| query.includes(namespace);
         match self.kind {
-            // These have lists of their own (`listing.rs`).
-            Kind::PROBES | Kind::Probers => true,
+            // These have lists of their own (`listing.rs`, `past.rs`).
+            Kind::PROBES | Kind::Probers | Kind::Incidents | Kind::GameDays | Kind::Audit => true,
             Kind::Resources(kind) => {
                 let first = Key::from(format!("{kind}/"));
                 self.after = std::mem::take(&mut self.after).max(first);
@@ -155,7 +161,6 @@ impl List {
                     .then(|| Picked::made(alerts::alert(state, a)))
             }),
             Kind::Episodes => self.pick_episodes(state, query, turn),
-            Kind::Incidents => self.pick_incidents(state, query, turn),
             Kind::Drills => self.rows(state.drills.after(&self.after), turn, |d| {
                 sees(&d.namespace).then(|| Picked::made(crate::gameday::drills::drill(state, d)))
             }),
@@ -167,7 +172,6 @@ impl List {
                     sees(&r.namespace).then(|| Picked::made(alerts::undelivered(r)))
                 })
             }
-            Kind::GameDays => self.pick_game_days(state, query, turn),
             Kind::Faults => self.rows(state.faults.after(&self.after), turn, |f| {
                 sees(f.game_day.split('/').next().unwrap_or_default())
                     .then(|| Picked::made(game_days::fault(f)))
@@ -176,14 +180,6 @@ impl List {
                 (query.concerns(&e.subject) && (e.namespace.is_empty() || sees(&e.namespace)))
                     .then(|| Picked::made(items::event(state, e)))
             }),
-            Kind::Audit => {
-                // Only a reader of all namespaces sees records without a namespace.
-                let whole = query.scope.is_whole() && query.namespace.is_none();
-                self.rows(state.audit.after(&self.after), turn, |a| {
-                    let seen = if a.namespace.is_empty() { whole } else { sees(&a.namespace) };
-                    (seen && query.concerns(&a.subject)).then(|| Picked::Audit(a.clone()))
-                })
-            }
             Kind::Annotations => self.pick_annotations(state, query, turn),
             Kind::Grants => self.rows(state.grants.after(&self.after), turn, |g| {
                 sees(&g.namespace).then(|| Picked::made(items::grant(g)))
@@ -204,34 +200,6 @@ impl List {
         };
         self.newest(keys, turn, |key| {
             state.episodes.get(key).map(|e| Picked::made(alerts::episode(state, e)))
-        })
-    }
-
-    /// Lists the incidents that have an alert in the query's namespace.
-    fn pick_incidents(&mut self, state: &State, query: &Query, turn: &mut TimeSlice) -> bool {
-        let all = probity_core::alerting::incidents::all(state);
-        let keys = || {
-            let seen = all.iter().filter_map(|(number, incident)| {
-                let first = incident.own().find(|episode| query.includes(&episode.namespace))?;
-                Some((*number as i64, first.key()))
-            });
-            seen.collect()
-        };
-        self.newest(keys, turn, |key| {
-            let number = probity_core::alerting::incidents::own_number(state.episodes.get(key)?);
-            incidents::listed(state, all.get(&number)?, &query.scope).map(Picked::made)
-        })
-    }
-
-    fn pick_game_days(&mut self, state: &State, query: &Query, turn: &mut TimeSlice) -> bool {
-        let is_seen =
-            |d: &&GameDayRecord| d.plan.as_ref().is_some_and(|p| query.includes(&p.namespace));
-        let keys = || {
-            let seen = state.game_days.iter().filter(is_seen);
-            seen.map(|d| (d.started_at_us, d.key())).collect()
-        };
-        self.newest(keys, turn, |key| {
-            state.game_days.get(key).map(|d| Picked::made(game_days::game_day(state, d)))
         })
     }
 
@@ -320,16 +288,26 @@ pub(crate) async fn read_one(
 ) -> Result<Result<(Content, AsOf), ViewError>, ProposeError> {
     let wanted = path.clone();
     let look = move |state: &State, live: &Live<'_>| {
-        (items::find_item(state, live, kind, &wanted, &scope), as_of(state, live))
+        (items::find_item(state, live, kind, &wanted), as_of(state, live))
     };
     let (picked, as_of) = node.read_state("api::lists::one", look).await?;
-    let Some(picked) = picked else {
-        let name = path.last().map_or("", String::as_str);
-        let place = match path.as_slice() {
-            [namespace, _, ..] => format!(" in namespace {namespace:?}"),
-            _ => String::new(),
-        };
-        return Ok(Err(not_found(format!("no {} {name:?}{place}", kind.singular()))));
+    let name = path.last().map_or("", String::as_str);
+    let found = match (picked, kind, path.as_slice(), name.parse::<u64>()) {
+        (Some(picked), ..) => Ok(picked),
+        (None, Kind::Incidents, [namespace, _], Ok(number)) => {
+            let asked = Asked { scope, namespace: namespace.clone(), number };
+            incidents::find(node, asked).await?.map(Picked::made)
+        }
+        (None, Kind::GameDays, [namespace, _], _) => past::game_day(node, namespace, name).await?,
+        (None, _, [namespace, _, ..], _) => {
+            Err(not_found(format!("no {} {name:?} in namespace {namespace:?}", kind.singular())))
+        }
+        (None, ..) => Err(not_found(format!("no {} {name:?}", kind.singular()))),
     };
-    Ok(Ok((node.run_blocking(move || Content::Object(picked.item())).await?, as_of)))
+    match found {
+        Ok(picked) => {
+            Ok(Ok((node.run_blocking(move || Content::Object(picked.item())).await?, as_of)))
+        }
+        Err(missing) => Ok(Err(missing)),
+    }
 }

@@ -8,6 +8,9 @@ mod hidden_positions;
 mod items;
 mod listing;
 mod lists;
+mod past;
+#[cfg(test)]
+mod past_tests;
 pub(crate) mod request;
 #[cfg(test)]
 mod split_reads_tests;

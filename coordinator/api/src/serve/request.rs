@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use percent_encoding::percent_decode_str;
+use probity_api::{SpanEnd, TimeSpan};
 use probity_coordinator_node::dates;
 use probity_core::Revisions;
+use probity_proto::times::DAY_US;
 use probity_proto::units::parse_duration;
 
 use crate::fleet::zones::table::TableQuery;
@@ -29,6 +31,8 @@ pub(crate) struct Query {
     pub(crate) selector: BTreeMap<String, String>,
     pub(crate) subject: Option<String>,
     pub(crate) after: Option<u64>,
+    /// For incidents, game days and audit records: only those that reach into this time.
+    pub(crate) span: TimeSpan,
     /// For probes: whether to include each check with the results of its probers.
     pub(crate) checks: bool,
     /// For probes: whether each check includes its latest runs and failing periods.
@@ -143,6 +147,11 @@ fn of_kind(kind: Kind, names: &[String], mut query: Query) -> Result<ReadRequest
     if let [namespace, _, ..] = names {
         query.scope.must_see(namespace)?;
     }
+    let has_past = matches!(kind, Kind::Incidents | Kind::GameDays | Kind::Audit);
+    if query.span != TimeSpan::default() && !has_past {
+        let message = "since and until filter incidents, game days and audit records, not";
+        return Err(bad_request(format!("{message} {}", kind.word())));
+    }
     if query.paged && kind == Kind::PROBES {
         query.size.bytes = PageSize::SMALL.bytes;
     }
@@ -166,8 +175,14 @@ fn parse_history(names: &[String], query: &str, scope: &Scope) -> Result<ReadReq
     let [namespace, probe] = names else { return Err(not_found(HISTORY_EXPECTED)) };
     scope.must_see(namespace)?;
     let of = HistoryOf { namespace: namespace.clone(), probe: probe.clone(), target: None };
-    let period = Period { step_us: None, ..Period::newest(86_400, 0) };
-    let (of, period) = apply(query, &OF_HISTORY, (of, period))?;
+    let day = TimeSpan { since: Some(SpanEnd::Back(DAY_US)), until: None };
+    let (of, span, step_us) = apply(query, &OF_HISTORY, (of, day, None))?;
+    let now_us = jiff::Timestamp::now().as_microsecond();
+    let Some(length_us) = span.length_us(now_us).filter(|us| *us >= 0) else {
+        return Err(bad_request("since is after the end of the period: expected an earlier time"));
+    };
+    let [_, until_us] = span.dates_us(now_us);
+    let period = Period { length_us, until_us: until_us.map(|us| us + dates::ahead_us()), step_us };
     Ok(ReadRequest::History(of, period))
 }
 
@@ -203,6 +218,7 @@ fn parse_query(
         selector: BTreeMap::new(),
         subject: None,
         after: None,
+        span: TimeSpan::default(),
         checks: true,
         runs: false,
         name: None,
@@ -283,7 +299,7 @@ const OF_ZONES: [Setter<TableQuery>; 3] = [
     }),
 ];
 
-const OF_LISTS: [Setter<Query>; 10] = [
+const OF_LISTS: [Setter<Query>; 12] = [
     (NAMESPACE, |query, value| set(&mut query.namespace, Some(value))),
     (
         parameter("selector", "string", "Only resources or probers with these labels: `a=1,b=2`."),
@@ -302,14 +318,32 @@ const OF_LISTS: [Setter<Query>; 10] = [
         parameter(
             "for",
             "string",
-            "For events, audit and annotations: only records about this object, as `KIND/NAME`. \
-             The notes of an incident are listed only with `Incident/NUMBER`.",
+            "For incidents, events, audit and annotations: only records about this object, as \
+             `KIND/NAME`. The notes of an incident are listed only with `Incident/NUMBER`.",
         ),
         |query, value| set(&mut query.subject, Some(value)),
     ),
     (
         parameter("after", "integer", "For events and audit: only records with a higher sequence."),
         |query, value| set(&mut query.after, Some(number("after", &value, 0..=u64::MAX)?)),
+    ),
+    (
+        parameter(
+            "since",
+            "string",
+            "For incidents, game days and audit: only records that end at or after this time. A \
+             date in UTC, a time in RFC 3339, or a duration before `until`, such as `7d`.",
+        ),
+        |query, value| set(&mut query.span.since, span_end("since", &value)?),
+    ),
+    (
+        parameter(
+            "until",
+            "string",
+            "For the same lists: only records that begin before this time. A duration counts back \
+             from now.",
+        ),
+        |query, value| set(&mut query.span.until, span_end("until", &value)?),
     ),
     (
         parameter("limit", "integer", "Objects per page, 1 to 1,000. Default: the whole list."),
@@ -325,18 +359,19 @@ const OF_LISTS: [Setter<Query>; 10] = [
     }),
 ];
 
-const OF_HISTORY: [Setter<(HistoryOf, Period)>; 4] = [
+const OF_HISTORY: [Setter<(HistoryOf, TimeSpan, Option<i64>)>; 4] = [
     (
-        parameter("since", "string", "How far to look back, at most `90d`. Default: `24h`."),
-        |(_, period), value| set(&mut period.length_us, duration("since", &value)?),
+        parameter(
+            "since",
+            "string",
+            "The start of the period: a date in UTC, a time in RFC 3339, or a duration before \
+             `until`. A period has at most `90d`. Default: `24h`.",
+        ),
+        |(_, span, _), value| set(&mut span.since, span_end("since", &value)?),
     ),
     (
-        parameter("until", "string", "The end of the period, in RFC 3339. Default: now."),
-        |(_, period), value| {
-            let invalid = format!("until={value:?}: expected a time such as 2026-12-17T03:00:00Z");
-            let time = value.parse::<jiff::Timestamp>().map_err(|_| bad_request(invalid))?;
-            set(&mut period.until_us, Some(time.as_microsecond() + dates::ahead_us()))
-        },
+        parameter("until", "string", "Its end. A duration counts back from now. Default: now."),
+        |(_, span, _), value| set(&mut span.until, span_end("until", &value)?),
     ),
     (
         parameter(
@@ -345,11 +380,11 @@ const OF_HISTORY: [Setter<(HistoryOf, Period)>; 4] = [
             "The time that one value covers, rounded up to whole buckets. Default: `since` \
              divided by 360.",
         ),
-        |(_, period), value| set(&mut period.step_us, Some(duration("step", &value)?)),
+        |(_, _, step_us), value| set(step_us, Some(duration("step", &value)?)),
     ),
     (
         parameter("target", "string", "Only the target with this key. Default: the first 500."),
-        |(of, _), value| set(&mut of.target, Some(value)),
+        |(of, ..), value| set(&mut of.target, Some(value)),
     ),
 ];
 
@@ -398,6 +433,11 @@ fn number(name: &str, value: &str, range: RangeInclusive<u64>) -> Result<u64, Vi
 fn duration(name: &str, value: &str) -> Result<i64, ViewError> {
     let us = parse_duration(value).ok().and_then(|us| i64::try_from(us).ok());
     us.ok_or_else(|| bad_request(format!("{name}={value:?}: expected a duration such as 7d")))
+}
+
+fn span_end(name: &str, value: &str) -> Result<Option<SpanEnd>, ViewError> {
+    let end = value.parse::<SpanEnd>();
+    end.map(Some).map_err(|error| bad_request(format!("{name}={value:?}: {error}")))
 }
 
 fn decode(text: &str) -> String {

@@ -105,7 +105,8 @@ pub(crate) fn advance(state: &mut State) -> BTreeSet<String> {
     if is_round || !storm::is_in_cluster(state) {
         if is_trim_due || state.meta().is_trim_due {
             state.meta_mut().is_trim_due = false;
-            alerts::retention::trim(state, &outbox::with_waiting_resolves(state));
+            let surplus = alerts::retention::surplus(state, &outbox::with_waiting_resolves(state));
+            incidents::archive::move_out(state, &surplus);
             outbox::deleted_receivers::prune(state, "");
         }
     } else if is_trim_due {

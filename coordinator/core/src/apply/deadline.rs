@@ -32,6 +32,7 @@ pub fn next_deadline(state: &State) -> Option<i64> {
         holds::next_deadline(state),
         alerting::pages::next_deadline(state),
         alerting::built_in::lost_pages::next_deadline(state),
+        crate::history::archive::next_deadline(state),
     ]
     .into_iter()
     .flatten()

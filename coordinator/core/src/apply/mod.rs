@@ -245,7 +245,9 @@ fn follow_up(state: &mut State, before: i64) {
         follow_alerts(state);
     }
     fleet::extra_runs::plan(state);
+    alerting::outages::closing::advance(state, before);
     history::advance(state);
+    history::archive::advance(state, before);
     launch::expire_requests(state);
     requests::prune(state);
 }

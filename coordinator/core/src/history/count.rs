@@ -23,6 +23,9 @@ use crate::state::State;
 /// Older missed slots are not drawn, so that the work after a pause does not grow with its length.
 const MISSED_AGE_US_MAX: i64 = Tier::MINUTES.kept_us;
 
+/// A run is late if it is reported this long after its time. Only a spool delivers such runs.
+pub(crate) const LATE_US: i64 = 180_000_000;
+
 /// A range of slots, and what each slot adds to the history. For example, each slot in a range of
 /// good runs adds 1 to `good`.
 type Part = (Range<u64>, Counts);
@@ -36,6 +39,11 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>, row: Option<&Repo
     });
     add(state, span, &parts(state, span), durations);
     uptime::on_slots(state, span);
+    if row.is_some() && state.now().saturating_sub(span.first_us()) >= LATE_US {
+        let first_us = state.current.late_runs.entry(span.assignment.check.clone());
+        let first_us = first_us.or_insert(i64::MAX);
+        *first_us = span.first_us().min(*first_us);
+    }
 }
 
 /// Recounts slots as "missed", and subtracts them from the count of their earlier outcome.

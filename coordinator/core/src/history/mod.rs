@@ -12,6 +12,7 @@
 //! fetches missing ones from other coordinators. A late report goes into a later segment, so
 //! readers add up a bucket's counts from all segments.
 
+pub mod archive;
 mod cell;
 mod coding;
 mod count;
@@ -28,7 +29,7 @@ mod tier;
 mod uptime;
 
 pub use cell::{Cell, Counts, PHASES};
-pub(crate) use count::{on_slots, recount_as_missed};
+pub(crate) use count::{LATE_US, on_slots, recount_as_missed};
 pub(crate) use past::{REACH_US, time_of};
 pub use probity_evaluator::periods::{overlap, union};
 pub use read::{Piece, Selection};

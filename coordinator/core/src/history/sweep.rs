@@ -36,7 +36,7 @@ const PAUSE_US: i64 = 200_000;
 /// hour, so that the buckets of the previous hour can close first.
 const DELAY_US: i64 = 4 * GRACE_US;
 /// The disk space of a segment is rounded up to a multiple of this size.
-const BLOCK_BYTES: u64 = 4_096;
+pub(super) const BLOCK_BYTES: u64 = 4_096;
 /// The most segments that can wait for [`take_sealed`]. The replica takes them after each command.
 const SEALED_MAX: usize = 16;
 
@@ -116,14 +116,27 @@ fn seal_segment(state: &mut State, tier: Tier, sweep: &mut HistorySweepRecord) {
     if data.is_empty() {
         return;
     }
-    segment.hash = hash_segment(&data);
-    segment.bytes = data.len() as u64;
     sweep.next_number += 1;
-    sweep.disk_bytes += segment.bytes.next_multiple_of(BLOCK_BYTES);
+    sweep.disk_bytes += store(state, segment, data);
+}
+
+/// Lists a segment in the state, and queues its content for the disk. Returns its disk space.
+pub(super) fn store(state: &mut State, segment: HistorySegmentRecord, data: Vec<u8>) -> u64 {
+    let hash = hash_segment(&data);
+    let bytes = data.len() as u64;
     if state.sealed.len() < SEALED_MAX {
-        state.sealed.push(SegmentData { hash: segment.hash, data });
+        state.sealed.push(SegmentData { hash, data });
     }
-    state.history_segments.put(segment);
+    state.history_segments.put(HistorySegmentRecord { hash, bytes, ..segment });
+    bytes.next_multiple_of(BLOCK_BYTES)
+}
+
+/// Whether a tier no longer keeps the data of this time.
+pub(super) fn is_expired(state: &State, tier: Tier, at_us: i64) -> bool {
+    // A corrected step of the clocks has not made the data older.
+    let time = state.calendar();
+    let age_us = log_gap::aged_until_us(state) - time.ahead_us() - time.date_us(at_us);
+    age_us >= tier.kept_us && !log_gap::is_date_doubted(state)
 }
 
 /// Removes the finished buckets of a check from the state, and returns them encoded for a segment.
@@ -166,11 +179,7 @@ fn take_cells(
 fn remove_old_segments(state: &mut State, tier: Tier, sweep: &mut HistorySweepRecord) {
     loop {
         let Some(oldest) = state.history_segments.prefix(tier.key()).next() else { return };
-        // A corrected step of the clocks has not made the segment older.
-        let time = state.calendar();
-        let age_us =
-            log_gap::aged_until_us(state) - time.ahead_us() - time.date_us(oldest.until_us);
-        let is_expired = age_us >= tier.kept_us && !log_gap::is_date_doubted(state);
+        let is_expired = is_expired(state, tier, oldest.until_us);
         if !is_expired && sweep.disk_bytes <= tier.disk_bytes_max {
             return;
         }

@@ -1,16 +1,16 @@
 //! The audit log: a history of who changed what. It is part of the replicated state.
 //!
-//! The log keeps a limited number of records for the whole cluster. When it is full, the namespace
-//! with the most records loses its oldest one. This way, a busy namespace cannot push out the
-//! records of a quiet one.
+//! The state has the latest records. When it is full, the namespace with the most records moves its
+//! oldest one to the archive.
 
-use probity_proto::v1::{AuditRecord, Command};
+use probity_proto::v1::{ArchiveKind, ArchivedRecord, AuditRecord, Command};
+use prost::Message;
 
-use super::State;
+use super::{State, archive, shares};
 use crate::bounds::shortened;
 use crate::table::{number_key, refill};
 
-/// Maximum number of records.
+/// Maximum number of records in the state.
 pub const AUDIT_KEPT: usize = 2_000;
 
 /// Maximum size in bytes of the "before" text of an audit record, and also of its "after" text. A
@@ -58,7 +58,31 @@ pub(crate) fn record_in(
     if state.audit.len() > AUDIT_KEPT
         && let Some(old) = state.index.audit.take_oldest_of_largest()
     {
+        if let Some(record) = state.audit.get(&number_key(old)).map(pack) {
+            archive::add(state, record);
+        }
         state.audit.recycle(&number_key(old));
+    }
+}
+
+/// The changed fields are the details of a record.
+fn pack(record: &AuditRecord) -> ArchivedRecord {
+    let mut summary = record.clone();
+    let detail = AuditRecord {
+        before_json: std::mem::take(&mut summary.before_json),
+        after_json: std::mem::take(&mut summary.after_json),
+        ..AuditRecord::default()
+    };
+    ArchivedRecord {
+        kind: ArchiveKind::Audit as i32,
+        share: shares::share(record).into(),
+        serial: 0,
+        order: record.sequence as i64,
+        from_us: record.at_us,
+        until_us: record.at_us,
+        subjects: archive::pack_subjects([&record.subject]).into(),
+        summary: summary.encode_to_vec().into(),
+        detail: detail.encode_to_vec().into(),
     }
 }
 

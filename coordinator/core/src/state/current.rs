@@ -27,6 +27,8 @@ pub(crate) struct CurrentCommand {
     pub(crate) misplaced: BTreeSet<String>,
     /// The checks and the times of the streaks of bad runs that ended during this command.
     pub(crate) ended_failures: Vec<(String, std::ops::Range<i64>)>,
+    /// The checks that got late runs during this command, each with the time of the first.
+    pub(crate) late_runs: BTreeMap<String, i64>,
     /// Whether old episodes may have to make room for new ones.
     pub(crate) is_trim_due: bool,
     /// Whether this command has opened an episode without the fact that its alert fired.

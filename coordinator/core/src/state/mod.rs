@@ -1,5 +1,6 @@
 //! The replicated state, which is the same on every coordinator at the same index of the log.
 
+pub(crate) mod archive;
 pub mod audit;
 pub(crate) mod current;
 pub(crate) mod desired_changes;
@@ -284,6 +285,12 @@ state! {
         key |r| path_key([r.tier().as_str_name(), &number_key(r.number)]);
     /// For each tier of the history, the progress of moving closed buckets into segments.
     history_sweeps: HistorySweepRecord = 122, key |r| Key::from(r.tier().as_str_name());
+    /// The closed records that wait for a file of the archive.
+    archive_queue: ArchivedRecord = 1300,
+        key |r| path_key([r.kind().as_str_name(), &r.share, &number_key(r.serial)]);
+    /// The accounts of the archive, for each kind of record in each namespace.
+    archive_shelves: ArchiveShelfRecord = 1301,
+        key |r| path_key([r.kind().as_str_name(), &r.share]);
     /// Maintenance windows that have ended. Only the newest are kept.
     past_maintenance: PastMaintenanceRecord = 123,
         key |r| path_key([&number_key(r.end_us.max(0) as u64), &r.namespace, &r.maintenance]);

@@ -111,6 +111,8 @@ rules! {
     OnlyWhatChanged = 8;
     /// A webhook gets an alert that has ended while it waited in the queue, before its resolve.
     QueuedAlertsArrive = 8;
+    /// A closed outage is stored, and the records that leave a full table move to the archive.
+    Archive = 8;
     /// A lasting recurrence gets a new key, also if it began in the first minute of the old one.
     EarlyRecurrencesPage = 8;
 }

@@ -81,7 +81,7 @@ impl Shares {
 /// - Emergency stops of all faults have the key `/halt`.
 ///
 /// The slash keeps these keys distinct from namespaces.
-fn share(record: &AuditRecord) -> Key {
+pub(super) fn share(record: &AuditRecord) -> Key {
     match record.action.as_str() {
         own @ ("halt" | "renew") if record.namespace.is_empty() => Key::from("/") + own,
         _ => record.namespace.as_str().into(),

@@ -12,6 +12,9 @@ use crate::common::*;
 
 const DAYS: usize = 400;
 const HISTORY_SEGMENTS: u32 = 121;
+/// These tables of the archive fill until a file is written.
+const ARCHIVE_QUEUE: u32 = 1300;
+const ARCHIVE_SHELVES: u32 = 1301;
 const INTERVAL_US: i64 = HOUR / 2;
 /// The number, the name and the limit of each table that these days fill. See `limits.md`.
 const FILLED: [(u32, &str, usize); 6] = [
@@ -123,6 +126,9 @@ fn each_table_stops_growing() {
             growing.push(table);
         }
     }
+    growing.retain(|table| ![ARCHIVE_QUEUE, ARCHIVE_SHELVES].contains(table));
+    let (_, waiting_bytes) = most(&days, ARCHIVE_QUEUE);
+    assert!((1..1 << 20).contains(&waiting_bytes), "{waiting_bytes} bytes wait");
     // The hourly history is kept for 800 days. `history.rs` tests its limits of age and size.
     assert_eq!(growing, [HISTORY_SEGMENTS]);
     for (table, name, limit) in FILLED {

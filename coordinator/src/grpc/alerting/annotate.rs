@@ -1,12 +1,14 @@
 //! Handles annotations. An annotation announces a change to a monitored system, such as a deploy.
 //! People and CI jobs send annotations over gRPC, or over HTTP if they have only `curl`.
 
+use probity_coordinator_api::{self as api, Scope};
+use probity_coordinator_node::Live;
+use probity_core::State;
 use probity_core::alerting::incidents;
 use probity_core::annotations::{SUBJECT_KINDS, is_note};
-use probity_proto::key;
 use probity_proto::v1::Annotate;
 use probity_proto::v1::command::Op;
-use probity_rpc::access::ANNOTATE;
+use probity_rpc::access::{ANNOTATE, Caller};
 use probity_rpc::config::check_web_url;
 use probity_rpc::v1::{AnnotateReply, AnnotateRequest};
 use tonic::{Request, Status};
@@ -38,14 +40,20 @@ impl OperatorService {
         let missing = format!(
             "{subject} does not exist in namespace {namespace}: see `probity get incidents`"
         );
-        let exists = self.node.query(move |state, _| {
-            state
-                .episodes
-                .prefix(&key::prefix(&[&namespace]))
-                .flat_map(|episode| [episode.number, incidents::own_number(episode)])
-                .any(|number| subject == format!("Incident/{number}"))
-        });
-        if exists.await? { Ok(()) } else { Err(Status::not_found(missing)) }
+        let number = subject.strip_prefix("Incident/").and_then(|n| n.parse::<u64>().ok());
+        let Some(number) = number.filter(|number| subject == format!("Incident/{number}")) else {
+            return Err(Status::not_found(missing));
+        };
+        let own = namespace.clone();
+        let is_recent =
+            move |state: &State, _: &Live<'_>| incidents::find(state, &own, number).is_some();
+        if self.node.query(is_recent).await? {
+            return Ok(());
+        }
+        // A token that may only annotate has no right to read.
+        let scope = Scope::of(&Caller::local(String::new()));
+        let archived = api::incident(&self.node, &scope, namespace, number).await?;
+        archived.map(drop).map_err(|_| Status::not_found(missing))
     }
 }
 

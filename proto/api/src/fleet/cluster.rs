@@ -64,6 +64,9 @@ pub struct Status {
     /// Sentences about stored resources that differ from the files of `up`, or have left them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub differing_files: Vec<String>,
+    /// Sentences about old records that were shortened or dropped at the size limit.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub dropped_records: Vec<String>,
     /// Sentences about at most 20 checks that are degraded or recovering, or that fail in a zone
     /// that does not count. They are not problems of the cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

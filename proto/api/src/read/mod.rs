@@ -3,5 +3,6 @@
 pub mod csv;
 pub(crate) mod objects;
 pub(crate) mod records;
+pub(crate) mod span;
 pub(crate) mod time;
 pub(crate) mod words;

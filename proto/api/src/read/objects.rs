@@ -39,6 +39,14 @@ pub struct AsOf {
     pub age_seconds: f64,
     /// The coordinator that responded.
     pub member: String,
+    /// For incidents, game days and audit records: how many files of older records this coordinator
+    /// lacks. The list is then incomplete.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub missing_files: usize,
+}
+
+fn is_zero(count: &usize) -> bool {
+    *count == 0
 }
 
 /// One page of a list.

@@ -34,6 +34,12 @@ pub(crate) fn mark_over(state: &mut State, id: &str) {
     episode.over_at_us = now;
 }
 
+/// The outage of the episode is final, unless late runs correct it.
+pub(crate) fn close_outage(state: &mut State, id: &str, outage: ClosedOutage) {
+    let Some(episode) = episodes_mut(state).get_mut(id) else { return };
+    episode.closed = Some(Box::new(outage));
+}
+
 /// The burn alert fires only because its windows hold an outage that is over.
 pub(crate) fn mark_echo(state: &mut State, id: &str) {
     let Some(episode) = episodes_mut(state).get_mut(id) else { return };

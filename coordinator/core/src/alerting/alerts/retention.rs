@@ -1,4 +1,4 @@
-//! Limits the number of stored episodes. An episode takes its notifications with it.
+//! Limits the number of episodes in the state. An episode takes its notifications with it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,15 +12,15 @@ use crate::table::{Record, pair_prefix};
 /// How many episodes are kept.
 const EPISODES_KEPT: usize = 500;
 
-/// Removes the oldest episodes beyond [`EPISODES_KEPT`]. Episodes that fire, or that a receiver
-/// still has to be told about, stay. A closed incident goes as a whole, or it would shrink.
-/// `spared` has the ids of further episodes that stay.
+/// Returns the ids of the oldest episodes beyond [`EPISODES_KEPT`]. Episodes that fire, or that a
+/// receiver still has to be told about, stay. A closed incident goes as a whole, or it would
+/// shrink. `spared` has the ids of further episodes that stay.
 ///
 /// The largest namespace loses first. Its staying episodes count too, and no other namespace loses
 /// an episode in their place.
-pub(crate) fn trim(state: &mut State, spared: &BTreeSet<String>) {
+pub(crate) fn surplus(state: &State, spared: &BTreeSet<String>) -> Vec<String> {
     if state.episodes.len() <= EPISODES_KEPT {
-        return;
+        return Vec::new();
     }
     let is_done = |e: &&EpisodeRecord| {
         e.resolved_at_us != 0
@@ -30,7 +30,7 @@ pub(crate) fn trim(state: &mut State, spared: &BTreeSet<String>) {
     };
     let (done, mut kept): (Vec<_>, Vec<_>) = state.episodes.iter().partition(is_done);
     if done.is_empty() {
-        return;
+        return Vec::new();
     }
     // For each incident with an episode that stays: whether the incident is open.
     let mut staying: BTreeMap<u64, bool> = BTreeMap::new();
@@ -48,12 +48,22 @@ pub(crate) fn trim(state: &mut State, spared: &BTreeSet<String>) {
     let mut whole: BTreeSet<u64> = surplus.iter().flatten().map(|e| e.incident).collect();
     whole.retain(|incident| !staying.contains_key(incident));
     let gone = old.iter().filter(|e| ids.contains(&e.id) || whole.contains(&e.incident));
-    for id in gone.map(|episode| episode.id.clone()).collect::<Vec<_>>() {
-        for key in state.outbox.prefix(&pair_prefix(&id)).map(Record::key).collect::<Vec<_>>() {
+    gone.map(|episode| episode.id.clone()).collect()
+}
+
+/// Removes episodes, with their notifications.
+pub(crate) fn remove(state: &mut State, ids: &[String]) {
+    for id in ids {
+        for key in state.outbox.prefix(&pair_prefix(id)).map(Record::key).collect::<Vec<_>>() {
             state.outbox.remove(&key);
         }
-        permit::remove(state, &id);
+        permit::remove(state, id);
     }
+}
+
+/// Puts an archived episode into the state that a reader has made for it.
+pub(crate) fn restore(state: &mut State, episode: EpisodeRecord) {
+    permit::insert(state, episode);
 }
 
 /// Whether nothing is left to send about an episode: all receivers know its newest state, need not

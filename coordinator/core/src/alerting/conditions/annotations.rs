@@ -3,12 +3,14 @@
 //! ([`crate::alerting`]).
 
 use probity_proto::v1::*;
+use prost::Message;
 
 use crate::number_key;
-use crate::state::{State, audit, events, shares};
+use crate::state::{State, archive, audit, events, shares};
 
 /// Maximum number of annotations. When there are more, the namespace with the most annotations
 /// loses its oldest one. So a busy namespace cannot push out the annotations of a quiet one.
+/// A note on an incident then moves to the archive.
 pub const ANNOTATIONS_KEPT: usize = 2_000;
 
 /// The kinds of objects that an annotation can be about.
@@ -49,8 +51,24 @@ pub(crate) fn add(state: &mut State, command: &Command, op: &Annotate) -> u64 {
     if state.annotations.len() > ANNOTATIONS_KEPT {
         let all = state.annotations.iter().map(|a| (a.namespace.as_str(), a.sequence));
         for old in shares::surplus(all, ANNOTATIONS_KEPT) {
-            state.annotations.remove(&number_key(old));
+            let gone = state.annotations.remove(&number_key(old));
+            if let Some(note) = gone.filter(|annotation| is_note(&annotation.subject)) {
+                archive::add(state, pack(&note));
+            }
         }
     }
     sequence
+}
+
+fn pack(note: &AnnotationRecord) -> ArchivedRecord {
+    ArchivedRecord {
+        kind: ArchiveKind::Note as i32,
+        share: note.namespace.clone(),
+        order: note.sequence as i64,
+        from_us: note.at_us,
+        until_us: note.at_us,
+        subjects: archive::pack_subjects([&note.subject]).into(),
+        summary: note.encode_to_vec().into(),
+        ..ArchivedRecord::default()
+    }
 }

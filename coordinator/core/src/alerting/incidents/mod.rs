@@ -3,8 +3,9 @@
 //!
 //! An incident has no record of its own, so it cannot contradict its alerts. Each episode names its
 //! incident (`joining.rs`, `together.rs`). `coverage.rs` says how far an acknowledgement reaches,
-//! and `view.rs` derives the rest.
+//! and `view.rs` derives the rest. `archive.rs` keeps the episodes that leave the state.
 
+pub mod archive;
 pub(super) mod coverage;
 pub(crate) mod joining;
 pub mod news;

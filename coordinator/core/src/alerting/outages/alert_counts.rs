@@ -9,9 +9,9 @@ use probity_proto::v1::alert_evidence::{PastOutage, Problem};
 use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::*;
 
-use super::story::{Part, Runs, Status, Story};
+use super::story::{Status, Story};
 use super::subjects::checks_of;
-use super::{ending, subjects};
+use super::{ending, parts, subjects};
 use crate::alerting::alerts::definitions::rules_of;
 use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::{AlertSource, HasSource};
@@ -83,7 +83,10 @@ pub(super) fn of_votes(state: &State, check: &str, start_us: i64) -> Option<Stor
     let mut runs = of_down_check(state, check, None)?;
     runs.first_us = runs.first_us.min(start_us);
     let mut story = Story::default();
-    story.add_part(part(check.to_owned(), &runs), [Period { is_end_seen: false, ..period(&runs) }]);
+    story.add_part(
+        parts::counted(check.to_owned(), &runs),
+        [Period { is_end_seen: false, ..period(&runs) }],
+    );
     Some(story)
 }
 
@@ -126,11 +129,7 @@ fn add(story: &mut Story, episode: &EpisodeRecord, runs: &BadRuns, period: Perio
         source => (burn.map_or(source.label().1, |burn| &burn.probe), ""),
     };
     let check = CheckName { namespace: &episode.namespace, probe, target }.to_string();
-    story.add_part(part(check, runs), [period]);
-}
-
-fn part(check: String, runs: &BadRuns) -> Part {
-    Part { check, time_us: runs.first_us..runs.last_us + 1, runs: Runs::Counted(*runs) }
+    story.add_part(parts::counted(check, runs), [period]);
 }
 
 fn period(runs: &BadRuns) -> Period {

@@ -4,13 +4,16 @@
 //! outages instead. `results.rs` counts the runs, `ending.rs` decides when an outage is over,
 //! `joining.rs` gives each new episode its outages, and `worsening.rs` notices when
 //! a failure has returned or grown. A record is removed when its outage is over. These records
-//! only decide who is notified: texts read what happened through `outage.rs`.
+//! only decide who is notified: texts read what happened through `outage.rs`, and `closing.rs`
+//! stores that in the episode.
 
 pub(crate) mod alert_counts;
+pub(crate) mod closing;
 pub(crate) mod ending;
 mod joining;
 pub mod open;
 pub mod outage;
+mod parts;
 mod recurrences;
 pub(crate) mod results;
 mod story;

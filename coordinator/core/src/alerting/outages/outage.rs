@@ -3,7 +3,8 @@
 //! Every surface takes these from here, so they all agree (rule R21). An outage is the union of the
 //! periods that the evaluator finds in the recorded runs of its checks. An alert only says where to
 //! look: from the first bad run of the alerts that it continues, until its failure was over.
-//! `alert_counts.rs` stands in where no runs are recorded.
+//! `alert_counts.rs` stands in where no runs are recorded. Once `closing.rs` has stored an outage,
+//! readers get that.
 
 use std::collections::BTreeSet;
 
@@ -15,8 +16,7 @@ use probity_proto::v1::alert_evidence::Problem;
 use probity_proto::v1::*;
 
 pub use super::story::{Outage, Status, Story};
-use super::story::{Part, Runs};
-use super::{alert_counts, ending, subjects};
+use super::{alert_counts, ending, parts, subjects};
 use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::alerts::regional;
 use crate::alerting::{AlertSource, HasSource};
@@ -54,6 +54,21 @@ pub fn of_all(state: &State, episodes: &[&EpisodeRecord]) -> Story {
 
 /// Returns what happened during an episode.
 pub fn story(state: &State, episode: &EpisodeRecord) -> Option<Story> {
+    match &episode.closed {
+        Some(closed) if episode.is_over() && !bugs::is_active(Bug::ClosedIncidentGrows) => {
+            Some(Story::of_closed(closed))
+        }
+        Some(_) | None => build(state, episode),
+    }
+}
+
+/// When the failure of an episode was over, also for the episodes that have replaced it.
+pub(super) fn over_us(state: &State, episode: &EpisodeRecord) -> Option<i64> {
+    Some(episode.over_since()?.max(last_successor(state, episode).over_since()?))
+}
+
+/// Builds what happened during an episode from the runs that are known now.
+pub(super) fn build(state: &State, episode: &EpisodeRecord) -> Option<Story> {
     let earlier = continued(state, episode);
     if let Some(story) = from_record(state, episode, &earlier) {
         return Some(story);
@@ -206,8 +221,8 @@ fn from_record(
         story.failed_zones.extend(whole.map(|failure| recorded.zones[failure.zone].clone()));
         let onset_us = recorded.run_history.latest_onset_us(start_us..start);
         story.worse_from_us = story.worse_from_us.max(onset_us);
-        let runs = Runs::Recorded(recorded.run_history, recorded.zones);
-        story.add_part(Part { check, time_us: start_us..end, runs }, periods);
+        let part = parts::recorded(check, start_us..end, &recorded.run_history, recorded.zones);
+        story.add_part(part, periods);
     }
     decide_status(state, episode, &failing_checks, &mut story);
     Some(story)
@@ -354,8 +369,9 @@ pub fn of_down(state: &State, name: &str) -> Option<Story> {
     if is_complete && recorded.run_history.fails_near(down_us) {
         let run_history = recorded.run_history.since(start_us);
         let periods = run_history.periods();
-        let runs = Runs::Recorded(run_history, recorded.zones);
-        story.add_part(Part { check: name.to_owned(), time_us: start_us..i64::MAX, runs }, periods);
+        let time_us = start_us..i64::MAX;
+        let part = parts::recorded(name.to_owned(), time_us, &run_history, recorded.zones);
+        story.add_part(part, periods);
     } else {
         story = alert_counts::of_votes(state, name, start_us)?;
     }

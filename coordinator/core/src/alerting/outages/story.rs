@@ -1,12 +1,16 @@
 //! Sums up the periods and the runs of several checks into the outage that users are shown.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 
-use probity_evaluator::periods::{Counts, Period, RunHistory};
+use probity_evaluator::periods::Period;
 use probity_proto::check::CheckName;
 use probity_proto::times::duration;
-use probity_proto::v1::BadRuns;
+use probity_proto::v1::{ClosedOutage, ClosedPeriod, OutagePart};
+
+use super::parts;
+
+/// A stored outage with more streaks keeps only their counts. Its periods stay exact.
+const CLOSED_STREAKS_MAX: usize = 500;
 
 /// What the latest runs say about an outage, from the least urgent to the most.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -88,59 +92,12 @@ impl Outage {
     }
 }
 
-/// Where the counts of a part come from.
-#[derive(Debug, Clone)]
-pub(super) enum Runs {
-    /// With the names of the history's zones.
-    Recorded(RunHistory, Vec<String>),
-    Counted(BadRuns),
-}
-
-/// The runs of one check in one time.
-#[derive(Debug, Clone)]
-pub(super) struct Part {
-    /// The name of the check. Without its target, it stands for all targets of the probe.
-    pub(super) check: String,
-    pub(super) time_us: Range<i64>,
-    pub(super) runs: Runs,
-}
-
-impl Part {
-    /// The check, with the name of each zone in which it has failed.
-    fn failed_places(&self) -> Vec<(&str, &str)> {
-        let Runs::Recorded(run_history, names) = &self.runs else { return Vec::new() };
-        let failures = run_history.failures().iter();
-        failures.map(|failure| (self.check.as_str(), names[failure.zone].as_str())).collect()
-    }
-
-    /// The runs from `from_us` to the last bad run of the outage, and the good ones after that.
-    /// A zone counts throughout if it has failed in any part of the outage.
-    fn count(&self, failed: &BTreeSet<(&str, &str)>, from_us: i64, last_bad_us: i64) -> [u64; 3] {
-        match &self.runs {
-            Runs::Recorded(run_history, names) => {
-                let has_failed =
-                    |zone: &usize| failed.contains(&(self.check.as_str(), names[*zone].as_str()));
-                let zones = Vec::from_iter((0..names.len()).filter(has_failed));
-                let from_us = from_us.max(self.time_us.start);
-                let Counts { bad, good } = run_history.count(&zones, &(from_us..last_bad_us + 1));
-                let since = run_history.count(&zones, &(from_us.max(last_bad_us + 1)..i64::MAX));
-                [bad, good, since.good]
-            }
-            Runs::Counted(runs) if runs.first_us < from_us => [0; 3],
-            Runs::Counted(runs) if runs.last_us < last_bad_us => {
-                [runs.bad, runs.good_between + runs.good_after, 0]
-            }
-            Runs::Counted(runs) => [runs.bad, runs.good_between, runs.good_after],
-        }
-    }
-}
-
 /// What happened to some checks.
 #[derive(Debug, Clone, Default)]
 pub struct Story {
     /// They can overlap.
     periods: Vec<Period>,
-    parts: Vec<Part>,
+    parts: Vec<OutagePart>,
     pub(super) status: Status,
     pub(super) awaits_confirmation: bool,
     /// When an older failure grew into that of the alert.
@@ -151,12 +108,56 @@ pub struct Story {
     pub unrecovered_zones: BTreeSet<String>,
 }
 
+/// Converts between the two forms of a period, which have the same fields.
+macro_rules! convert_period {
+    ($from:ident => $to:ident) => {
+        |period: &$from| $to {
+            start_us: period.start_us,
+            last_bad_us: period.last_bad_us,
+            good_us: period.good_us,
+            is_end_seen: period.is_end_seen,
+            interval_us: period.interval_us,
+            is_scattered: period.is_scattered,
+            is_job: period.is_job,
+        }
+    };
+}
+
 impl Story {
+    /// The stored form of a story that has ended.
+    pub(super) fn close(mut self) -> ClosedOutage {
+        let zones = self.parts.iter().flat_map(|part| &part.zones);
+        if zones.map(|zone| zone.streaks.len()).sum::<usize>() > CLOSED_STREAKS_MAX {
+            let last_bad_us = self.periods().last().map_or(0, |period| period.last_bad_us);
+            self.parts.iter_mut().for_each(|part| parts::condense(part, last_bad_us));
+        }
+        ClosedOutage {
+            periods: self.periods.iter().map(convert_period!(Period => ClosedPeriod)).collect(),
+            parts: self.parts,
+            worse_from_us: self.worse_from_us,
+            failed_zones: Vec::from_iter(self.failed_zones),
+            unrecovered_zones: Vec::from_iter(self.unrecovered_zones),
+            awaits_confirmation: self.awaits_confirmation,
+        }
+    }
+
+    pub(super) fn of_closed(closed: &ClosedOutage) -> Story {
+        Story {
+            periods: closed.periods.iter().map(convert_period!(ClosedPeriod => Period)).collect(),
+            parts: closed.parts.clone(),
+            status: Status::Ended,
+            awaits_confirmation: closed.awaits_confirmation,
+            worse_from_us: closed.worse_from_us,
+            failed_zones: closed.failed_zones.iter().cloned().collect(),
+            unrecovered_zones: closed.unrecovered_zones.iter().cloned().collect(),
+        }
+    }
+
     pub(super) fn add_periods(&mut self, periods: impl IntoIterator<Item = Period>) {
         self.periods.extend(periods);
     }
 
-    pub(super) fn add_part(&mut self, part: Part, periods: impl IntoIterator<Item = Period>) {
+    pub(super) fn add_part(&mut self, part: OutagePart, periods: impl IntoIterator<Item = Period>) {
         self.parts.push(part);
         self.add_periods(periods);
     }
@@ -181,7 +182,7 @@ impl Story {
         for period in &mut other.periods {
             period.start_us = period.start_us.max(first.start_us);
         }
-        other.parts.retain(|part| part.time_us.start >= first.start_us);
+        other.parts.retain(|part| part.from_us >= first.start_us);
         self.add(other);
     }
 
@@ -232,16 +233,16 @@ impl Story {
 
     /// Several alerts can be about the same runs, so each time of a check counts once.
     fn count(&self, last_bad_us: i64) -> [u64; 3] {
-        let mut parts = Vec::from_iter(&self.parts);
-        parts.sort_by_key(|part| (part.time_us.start, std::cmp::Reverse(part.time_us.end)));
-        let failed = BTreeSet::from_iter(self.parts.iter().flat_map(Part::failed_places));
+        let mut sorted = Vec::from_iter(&self.parts);
+        sorted.sort_by_key(|part| (part.from_us, std::cmp::Reverse(part.until_us)));
+        let failed = BTreeSet::from_iter(self.parts.iter().flat_map(parts::failed_zones));
         let mut counted_until_us: BTreeMap<&str, i64> = BTreeMap::new();
         // For each probe: the sums of all its targets together, and of the single ones.
         let mut sums: BTreeMap<_, [[u64; 3]; 2]> = BTreeMap::new();
-        for part in parts {
+        for part in sorted {
             let until_us = counted_until_us.entry(&part.check).or_insert(i64::MIN);
-            let counts = part.count(&failed, *until_us, last_bad_us);
-            *until_us = part.time_us.end.max(*until_us);
+            let counts = parts::count(part, &failed, *until_us, last_bad_us);
+            *until_us = part.until_us.max(*until_us);
             let name = CheckName::parse(&part.check);
             let is_target = name.as_ref().is_some_and(|name| !name.target.is_empty());
             let probe = name.map(|name| (name.namespace, name.probe));

@@ -1,15 +1,17 @@
-//! Removes old game days. A scenario that runs often must not push out the results of the others.
-//! The namespace with the most results loses first.
+//! Moves old game days to the archive. A scenario that runs often must not push the results of the
+//! others out of the state. The namespace with the most results gives way first.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use probity_proto::v1::*;
+use prost::Message;
 
 use crate::gameday::faults;
 use crate::gameday::measure::lanes;
 use crate::gameday::record::key;
-use crate::state::{State, shares};
+use crate::history::archive::decode;
+use crate::state::{State, archive, shares};
 
 /// How many game days are usually kept.
 const KEPT: usize = 100;
@@ -18,7 +20,7 @@ const OF_SCENARIO: usize = 5;
 /// Beyond this number, the scenarios with the most results lose their oldest too.
 const KEPT_MAX: usize = 500;
 
-/// Removes the ended game days that exceed the limits, with their faults.
+/// Archives the ended game days that exceed the limits, with their faults.
 pub(in crate::gameday) fn trim(state: &mut State) {
     let ended = state.game_days.iter().filter(|day| day.phase() == GameDayPhase::Ended);
     let mut ended = Vec::from_iter(ended);
@@ -38,6 +40,9 @@ pub(in crate::gameday) fn trim(state: &mut State) {
         if state.game_days.len() <= if newer < OF_SCENARIO { KEPT_MAX } else { KEPT } {
             return;
         }
+        if let Some(record) = state.game_days.get(&old).and_then(|day| pack(state, day)) {
+            archive::add(state, record);
+        }
         let faults: Vec<String> = faults::of_game_day(state, &old).map(|f| f.id.clone()).collect();
         for fault in faults {
             state.faults.remove(&fault);
@@ -46,4 +51,39 @@ pub(in crate::gameday) fn trim(state: &mut State) {
             lanes::remove(state, &plan);
         }
     }
+}
+
+/// The lanes of the chart are the details of a game day.
+fn pack(state: &State, day: &GameDayRecord) -> Option<ArchivedRecord> {
+    let plan = day.plan.as_ref()?;
+    let faults = faults::of_game_day(state, &key(day)).cloned().collect();
+    let summary = ArchivedGameDay { day: Some(day.clone()), faults, lanes: Vec::new() };
+    let lanes = lanes::of_game_day(state, plan).cloned().collect();
+    let detail = ArchivedGameDay { lanes, ..ArchivedGameDay::default() };
+    Some(ArchivedRecord {
+        kind: ArchiveKind::GameDay as i32,
+        share: plan.namespace.clone(),
+        serial: 0,
+        order: day.started_at_us,
+        from_us: day.started_at_us,
+        until_us: day.ended_at_us,
+        subjects: archive::pack_subjects([format!("GameDay/{}", plan.name)]).into(),
+        summary: summary.encode_to_vec().into(),
+        detail: detail.encode_to_vec().into(),
+    })
+}
+
+/// Returns a state that has only this archived game day. `meta` gives it the cluster's name.
+pub fn open_archived(meta: &MetaRecord, record: &ArchivedRecord) -> Option<State> {
+    let ArchivedGameDay { day, faults, lanes } = decode(record)?;
+    let mut state = State::new();
+    state.meta_mut().clone_from(meta);
+    state.game_days.put(day?);
+    for fault in faults {
+        state.faults.put(fault);
+    }
+    for lane in lanes {
+        state.game_day_lanes.put(lane);
+    }
+    Some(state)
 }

@@ -1,0 +1,163 @@
+//! Finds one incident, in the state or in the archive, with the notes on it.
+
+use std::collections::BTreeSet;
+use std::ops::ControlFlow;
+
+use probity_coordinator_node::{Live, ProposeError};
+use probity_core::State;
+use probity_core::alerting::failure::HasFailure;
+use probity_core::alerting::incidents::{self, Incident, archive};
+use probity_core::history::archive::{Filter, Reader, decode};
+use probity_proto::v1::{AnnotationRecord, ArchiveKind, ArchivedRecord, MetaRecord};
+
+use super::timeline;
+use crate::read::archive::{describe_missing, search};
+use crate::read::error::{ViewError, not_found};
+use crate::read::incremental::StateReader;
+use crate::read::owner_texts;
+use crate::read::scope::Scope;
+
+/// The texts of probes and SLOs are read for this many alerts of an archived incident.
+const DESCRIBED_MAX: usize = 100;
+
+/// The namespace and the subject of each note that belongs to an incident.
+type NoteSubjects = BTreeSet<(String, String)>;
+
+/// The incident that a reader asks for, by its number or that of one of its episodes.
+#[derive(Debug, Clone)]
+pub(crate) struct Asked {
+    pub(crate) scope: Scope,
+    pub(crate) namespace: String,
+    pub(crate) number: u64,
+}
+
+/// Converts an incident to what the caller shows. It gets the part that the reader may see.
+pub(crate) type Render<T> = fn(&State, &Incident<'_>, &Asked) -> Option<T>;
+
+impl Asked {
+    fn find<'a>(&self, state: &'a State) -> Option<Incident<'a>> {
+        let whole = incidents::find(state, &self.namespace, self.number)?;
+        whole.within(|namespace| self.scope.may_read(namespace))
+    }
+}
+
+/// Where an incident is.
+enum Location<T> {
+    State(Option<T>, Box<Notes>),
+    /// With the parts that are still in the state.
+    Archive(Box<Reader>, Box<MetaRecord>, Vec<ArchivedRecord>),
+}
+
+/// The search for the notes that a rendered incident lacks.
+struct Notes {
+    subjects: NoteSubjects,
+    archived: Reader,
+}
+
+impl Notes {
+    fn of(state: &State, subjects: NoteSubjects) -> Box<Notes> {
+        let wanted = subjects.iter().map(|(_, subject)| subject.clone()).collect();
+        let filter = Filter { subjects: wanted, ..Filter::all(ArchiveKind::Note) };
+        let mut archived = Reader::new(filter, i64::MIN);
+        archived.refresh(state, |_| true);
+        Box::new(Notes { subjects, archived })
+    }
+}
+
+/// Renders an incident, and returns it with the notes that its timeline still lacks.
+pub(crate) async fn read<T: Send + 'static>(
+    node: &impl StateReader,
+    asked: Asked,
+    render: Render<T>,
+) -> Result<Result<(T, Vec<AnnotationRecord>), ViewError>, ProposeError> {
+    let own = asked.clone();
+    let look = move |state: &State, _: &Live<'_>| locate(state, &own, render);
+    let Asked { namespace, number, .. } = &asked;
+    let mut missing = format!("no incident \"{number}\" in namespace {namespace:?}");
+    let found = match node.read_state("api::incident", look).await? {
+        Location::State(shown, notes) => shown.map(|shown| (shown, notes)),
+        Location::Archive(reader, meta, recent) => {
+            let own = asked.clone();
+            let open = move |mut parts: Vec<ArchivedRecord>| {
+                let order = parts.first()?.order;
+                parts.extend(recent.iter().filter(|part| part.order == order).cloned());
+                Some(archive::open(&meta, &parts)).filter(|state| own.find(state).is_some())
+            };
+            let mut matches = search(node, *reader, open).await?;
+            missing += &describe_missing(matches.missing_files);
+            match matches.found.pop() {
+                Some(archived) => render_archived(node, archived, asked, render).await?,
+                None => None,
+            }
+        }
+    };
+    let Some((shown, notes)) = found else { return Ok(Err(not_found(missing))) };
+    let Notes { subjects, archived } = *notes;
+    let own_note = move |records: Vec<ArchivedRecord>| {
+        let note: AnnotationRecord = decode(records.first()?)?;
+        subjects.contains(&(note.namespace.clone(), note.subject.clone())).then_some(note)
+    };
+    Ok(Ok((shown, search(node, archived, own_note).await?.found)))
+}
+
+fn locate<T>(state: &State, asked: &Asked, render: Render<T>) -> Location<T> {
+    let recent = asked.find(state);
+    let number = recent.as_ref().map_or(asked.number, Incident::number);
+    let subjects = vec![format!("Incident/{number}")];
+    let mut reader =
+        Reader::new(Filter { subjects, ..Filter::all(ArchiveKind::Incident) }, i64::MIN);
+    reader.refresh(state, |namespace| asked.scope.may_read(namespace));
+    let rank = Reader::rank(ArchiveKind::Incident, number as i64);
+    let parts = match recent {
+        Some(closed) if closed.resolved_at_us().is_some() && reader.has_incident(rank) => {
+            archive::pack(state, closed.episodes().iter().copied())
+        }
+        Some(incident) => {
+            let notes = Notes::of(state, timeline::note_subjects(&incident));
+            return Location::State(render(state, &incident, asked), notes);
+        }
+        None => Vec::new(),
+    };
+    Location::Archive(Box::new(reader), Box::new(state.meta().clone()), parts)
+}
+
+/// Gives an archived incident the notes and the resources' texts that the state has, and renders
+/// it.
+async fn render_archived<T: Send + 'static>(
+    node: &impl StateReader,
+    mut archived: State,
+    asked: Asked,
+    render: Render<T>,
+) -> Result<Option<(T, Box<Notes>)>, ProposeError> {
+    let (number, subjects, described) = {
+        let Some(incident) = asked.find(&archived) else { return Ok(None) };
+        let first = incident.episodes().iter().take(DESCRIBED_MAX);
+        let described = Vec::from_iter(first.map(|&episode| episode.clone()));
+        (incident.number(), timeline::note_subjects(&incident), described)
+    };
+    let own = asked.clone();
+    let look = move |state: &State, _: &Live<'_>| {
+        // An archived alert can belong to an incident that is still open.
+        let open = state.episodes.iter().find(|episode| {
+            incidents::own_number(episode) == number
+                && !episode.is_over()
+                && own.scope.may_read(&episode.namespace)
+        });
+        if let Some(episode) = open {
+            let asked = Asked { namespace: episode.namespace.clone(), number, ..own };
+            let shown = asked.find(state).and_then(|incident| render(state, &incident, &asked));
+            return (ControlFlow::Break(shown), Notes::of(state, subjects));
+        }
+        for note in timeline::notes(state, &subjects) {
+            archived.annotations.put(note.clone());
+        }
+        owner_texts::copy(state, &described, &mut archived);
+        (ControlFlow::Continue(archived), Notes::of(state, subjects))
+    };
+    let (archived, notes) = match node.read_state("api::incident", look).await? {
+        (ControlFlow::Break(shown), notes) => return Ok(shown.map(|shown| (shown, notes))),
+        (ControlFlow::Continue(archived), notes) => (archived, notes),
+    };
+    node.run_blocking(move || Some((render(&archived, &asked.find(&archived)?, &asked)?, notes)))
+        .await
+}
