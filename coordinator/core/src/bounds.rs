@@ -256,7 +256,8 @@ impl FieldChecks {
 
     fn apply_resources(&mut self, op: &ApplyResources) {
         op.put.iter().for_each(|resource| self.new_resource(resource));
-        for key in &op.delete {
+        let renamed = op.renames.iter().flat_map(|rename| rename.from.iter().chain(&rename.to));
+        for key in op.delete.iter().chain(renamed) {
             self.name("the kind", &key.kind).resource(&key.namespace, &key.name);
         }
     }

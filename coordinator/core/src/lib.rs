@@ -47,9 +47,10 @@ pub use cluster::{
 pub use fleet::{blindness, placement, push, rows, runner_notes};
 pub use gameday::lanes;
 pub use resources::windows::{Unplanned, unplanned};
-pub use resources::{admission, capacity, discovery, grants};
+pub use resources::{admission, capacity, discovery, grants, renames};
 pub use state::grants::{Grants, GrantsCopy};
 pub use state::guarded::Guarded;
+pub use state::renaming::shown_name;
 pub use state::{LoadError, Revisions, State, audit, events, invited, requests, resource_key};
 pub use table::{Change, Key, Record, Table, number_key, pair_key, pair_prefix, path_key};
 pub use upgrade::{COMMAND_VERSION, LAST_RELEASE_VERSION};

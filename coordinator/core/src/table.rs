@@ -275,6 +275,14 @@ impl<R: Record> Table<R> {
         }
     }
 
+    /// Applies a `change` that gives the record at `key` another key.
+    pub(crate) fn rekey(&mut self, key: &str, change: impl FnOnce(&mut R)) {
+        if let Some(mut record) = self.remove(key) {
+            change(&mut record);
+            self.put(record);
+        }
+    }
+
     /// Removes a record and returns it.
     pub fn remove(&mut self, key: &str) -> Option<R> {
         let (key, mut row) = self.rows.remove(key)?;

@@ -111,6 +111,18 @@ fn grant_covers_one_namespace_and_route_and_survives_other_edits() {
 }
 
 #[test]
+fn grant_stays_in_its_namespace_when_a_probe_moves() {
+    let mut world = World::new();
+    world.put(vec![sending("web", SHOP)]);
+    let moved = Resource { namespace: "blog".to_owned(), ..sending("web", SHOP) };
+    let op = crate::renames::renaming(&world, vec![("default/web", moved)]);
+
+    world.apply(Op::ApplyResources(ApplyResources { grants_nothing: true, ..op }));
+
+    assert_eq!(standing(&world, "blog/web"), NotGiven);
+}
+
+#[test]
 fn later_grant_reaches_the_probes_that_lacked_it_and_a_revocation_takes_it_back() {
     let mut world = World::new();
     put_as_tenant(&mut world, sending("early", SHOP));

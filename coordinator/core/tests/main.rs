@@ -55,6 +55,7 @@ mod reach;
 mod recorded_logs;
 mod recurrences;
 mod rehearsals;
+mod renames;
 mod replicated;
 mod revocations;
 mod rollback;

@@ -105,8 +105,14 @@ mod tests {
         };
         let delete = vec![ResourceKey { name: "old".to_owned(), ..ResourceKey::default() }];
         let put = (0..resources).map(resource).collect();
-        let op =
-            ApplyResources { base_revision: 7, put, delete, purge: true, grants_nothing: true };
+        let op = ApplyResources {
+            base_revision: 7,
+            put,
+            delete,
+            purge: true,
+            grants_nothing: true,
+            renames: Vec::new(),
+        };
         let actor = "anna".to_owned();
         Command { version: 1, actor, op: Some(Op::ApplyResources(op)), ..Command::default() }
             .encode_to_vec()

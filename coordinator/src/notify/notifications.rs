@@ -13,7 +13,7 @@ use probity_proto::{ResourceKind, severity};
 
 use super::links::Links;
 use super::queue::Due;
-use super::receivers::{Delivery, Notification, Part, kind};
+use super::receivers::{Delivery, Notification, Part, alertmanager_labels, kind};
 use crate::calendar::receivers::offsets;
 use crate::config::LinkConfig;
 
@@ -109,7 +109,8 @@ fn delivery_to(
     // For this receiver, both episodes are one alert, and the old end would end the new firing. So
     // it gets the newest state instead.
     if habits.needs_refresh {
-        successor = successor.filter(|newer| newer.labels == episode.labels);
+        successor =
+            successor.filter(|newer| alertmanager_labels(newer) == alertmanager_labels(&episode));
         episode = successor.cloned().unwrap_or(episode);
     }
     let episode = probity_coordinator_api::owner_texts::add(state, episode);

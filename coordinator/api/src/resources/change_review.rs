@@ -241,14 +241,23 @@ fn histories(findings: &Findings, namespace: &str) -> Vec<String> {
     let renamed = listed(all().filter_map(|(old, new)| {
         Some(format!("{} (was {})", name(new.as_ref()?, namespace), name(old, namespace)))
     }));
+    let kept = listed(
+        findings
+            .renames
+            .iter()
+            .map(|(old, new)| format!("{} (was {})", name(new, namespace), name(old, namespace))),
+    );
     let mut notes = Vec::new();
+    if !kept.is_empty() {
+        notes.push(format!("Renamed, with history, budget, silences and open pages: {kept}."));
+    }
     if !deleted.is_empty() {
         notes.push(format!("The history ends for {deleted}."));
     }
     if !renamed.is_empty() {
         notes.push(format!(
-            "History and uptime begin anew for {renamed}. To keep them, keep the name and the key: \
-             metadata.displayName changes only the displayed name."
+            "History and uptime begin anew for {renamed}. To keep them, keep the keys of the \
+             targets, and give a renamed probe the annotation `probity/formerly: OLD-NAME`."
         ));
     }
     notes

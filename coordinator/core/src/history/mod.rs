@@ -16,6 +16,7 @@ pub mod archive;
 mod cell;
 mod coding;
 mod count;
+pub(crate) mod identities;
 mod open;
 mod past;
 mod read;

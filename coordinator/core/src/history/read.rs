@@ -2,7 +2,8 @@
 //! from the state, at one index of the log. `Selection::read` then reads the files without the
 //! state, so it can run on another thread.
 
-use std::collections::BTreeSet;
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, Range};
 
 use probity_proto::v1::*;
@@ -15,6 +16,7 @@ use super::tally::Tally;
 use super::tier::Tier;
 use super::uptime::{self, DownSpan, Times};
 use crate::state::State;
+use crate::table::Record;
 
 /// Everything that a history query needs from the state. It holds a copy of the newest buckets of
 /// the requested checks, and the hashes of the segments to read.
@@ -29,6 +31,15 @@ pub struct Selection {
     /// The numbers and the hashes of the segments.
     segments: BTreeSet<(u64, u64)>,
     shift: Shift,
+    /// For the probes with an `IdentityRecord`: the first segment in which they have their name.
+    since: BTreeMap<String, u64>,
+    /// For each former name: the numbers of its segments, and the present name of its probe.
+    former_names: BTreeMap<String, Vec<(Range<u64>, String)>>,
+}
+
+/// Splits the name of a check after `namespace/probe`.
+fn split_check(check: &str) -> (&str, &str) {
+    check.split_at(check.match_indices('/').nth(1).map_or(check.len(), |(at, _)| at))
 }
 
 /// A piece of the history of one check.
@@ -78,7 +89,41 @@ impl Selection {
         let segments = state.history_segments.prefix(tier.key()).filter(is_needed);
         let segments = segments.map(|segment| (segment.number, segment.hash)).collect();
         let open = checks.iter().filter_map(|c| state.open_history.get(c)).cloned().collect();
-        Selection { tier, time_us, checks, probes: BTreeSet::new(), open, segments, shift }
+        let probes = checks.iter().map(|check| split_check(check).0);
+        let identities = Vec::from_iter(probes.filter_map(|probe| state.identities.get(probe)));
+        let mut selection = Selection {
+            tier,
+            time_us,
+            checks,
+            probes: BTreeSet::new(),
+            open,
+            segments,
+            shift,
+            since: BTreeMap::new(),
+            former_names: BTreeMap::new(),
+        };
+        for identity in identities {
+            selection.add_former_names(state, identity);
+        }
+        selection
+    }
+
+    fn add_former_names(&mut self, state: &State, identity: &IdentityRecord) {
+        let is_hourly = self.tier == Tier::HOURS;
+        let number = |numbers: Option<SegmentNumbers>| {
+            let SegmentNumbers { minutes, hours } = numbers.unwrap_or_default();
+            if is_hourly { hours } else { minutes }
+        };
+        let probe = identity.key().to_string();
+        if self.since.insert(probe.clone(), number(identity.since)).is_some() {
+            return;
+        }
+        for former in &identity.former_names {
+            let numbers = number(former.since)..number(former.until);
+            self.add_segments(state, &former.probe, &numbers);
+            let owners = self.former_names.entry(former.probe.clone()).or_default();
+            owners.push((numbers, probe.clone()));
+        }
     }
 
     /// Also selects the removed targets of a probe. Of those whose latest buckets are still in the
@@ -93,10 +138,20 @@ impl Selection {
             return;
         }
         self.open.extend(removed.take(limit).cloned());
+        self.add_segments(state, probe, &(0..u64::MAX));
+        if let Some(identity) = state.identities.get(probe) {
+            self.add_former_names(state, identity);
+        }
+    }
+
+    /// Selects the segments with these numbers that can have a check of `probe`.
+    fn add_segments(&mut self, state: &State, probe: &str, numbers: &Range<u64>) {
+        let targets = format!("{probe}/");
         for segment in state.history_segments.prefix(self.tier.key()) {
             let segment_us = self.shift.segment_us(segment);
             let HistorySegmentRecord { first_check, last_check, number, hash, .. } = segment;
-            if segment_us.start < self.time_us.end
+            if numbers.contains(number)
+                && segment_us.start < self.time_us.end
                 && segment_us.end > self.time_us.start
                 && (*first_check < targets || first_check.starts_with(&targets))
                 && last_check.as_str() >= probe
@@ -106,9 +161,18 @@ impl Selection {
         }
     }
 
-    fn has_check(&self, check: &str) -> bool {
-        let probe_end = check.match_indices('/').nth(1).map_or(check.len(), |(at, _)| at);
-        self.checks.contains(check) || self.probes.contains(&check[..probe_end])
+    /// The present name of a check in a segment, if that check is selected.
+    fn find_check<'c>(&self, stored: &'c str, segment: u64) -> Option<Cow<'c, str>> {
+        let (probe, target) = split_check(stored);
+        let mut owners = self.former_names.get(probe).into_iter().flatten();
+        let check = match owners.find(|(numbers, _)| numbers.contains(&segment)) {
+            Some((_, owner)) => Cow::Owned(format!("{owner}{target}")),
+            None if self.since.get(probe).is_some_and(|first| segment < *first) => return None,
+            None => Cow::Borrowed(stored),
+        };
+        let is_selected =
+            self.checks.contains(&*check) || self.probes.contains(split_check(&check).0);
+        is_selected.then_some(check)
     }
 
     /// Reads the selected history. Returns the number of segments that could not be loaded.
@@ -134,14 +198,13 @@ impl Selection {
         mut visit: impl FnMut(&str, Piece<'_>),
     ) -> usize {
         let mut missing = 0;
-        for (_, hash) in &self.segments {
+        for (number, hash) in &self.segments {
             let data = load(*hash);
             missing += usize::from(data.is_none());
             for (check, zones) in pairs(&data.unwrap_or_default()) {
-                let check = str::from_utf8(check).unwrap_or_default();
-                if !self.has_check(check) {
-                    continue;
-                }
+                let stored = str::from_utf8(check).unwrap_or_default();
+                let Some(check) = self.find_check(stored, *number) else { continue };
+                let check = &*check;
                 for (zone, cells) in pairs(zones).filter(|(name, _)| !uptime::is_lane(name)) {
                     self.visit_runs(zone, cell::unpack(cells).collect(), |runs| visit(check, runs));
                 }

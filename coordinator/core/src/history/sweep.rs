@@ -20,7 +20,7 @@ use super::cell;
 use super::coding::put_field;
 use super::open::{GRACE_US, read_zones, write_zones};
 use super::tier::Tier;
-use super::{past, uptime};
+use super::{identities, past, uptime};
 use crate::state::{State, log_gap};
 use crate::table::Record;
 
@@ -80,6 +80,7 @@ pub(crate) fn advance(state: &mut State) {
         remove_old_segments(state, tier, &mut sweep);
         if sweep.after.is_empty() && tier == Tier::HOURS {
             past::prune_deleted(state);
+            identities::expire(state, is_expired);
         }
         let next_sweep_in = tier.sweep_us - (now - DELAY_US).rem_euclid(tier.sweep_us);
         let pause = if sweep.after.is_empty() { next_sweep_in } else { PAUSE_US };

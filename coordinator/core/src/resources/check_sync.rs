@@ -1,8 +1,8 @@
 //! Creates, changes and removes checks when a probe or its targets change.
 //!
 //! Each check has a version number, called its generation. The number goes up when the check's
-//! options, interval or latency thresholds change, and when a removed target comes back. When a
-//! target is removed, the outcome counts of its check are kept, because the target may come back.
+//! name, options, interval or latency thresholds change, and when a removed target comes back. When
+//! a target is removed, the outcome counts of its check are kept, because the target may come back.
 
 use std::collections::BTreeSet;
 
@@ -54,14 +54,17 @@ pub(crate) fn sync_targets(
     }
 }
 
+fn has_same_schedule(old: &CheckRecord, new: &CheckRecord) -> bool {
+    old.spec == new.spec
+        && old.interval_us == new.interval_us
+        && old.thresholds_us == new.thresholds_us
+}
+
 /// Creates a check, or updates the existing one.
 fn put(state: &mut State, fleet: &placement::Fleet, mut new: CheckRecord) {
-    let same_schedule = |old: &CheckRecord| {
-        old.spec == new.spec
-            && old.interval_us == new.interval_us
-            && old.thresholds_us == new.thresholds_us
-    };
-    let changed = state.checks.get(&new.check).is_some_and(|old| !same_schedule(old));
+    // A prober takes the namespace of its secrets and metrics from the name of the check.
+    let changed = state.current.renamed.remove(&new.check)
+        || state.checks.get(&new.check).is_some_and(|old| !has_same_schedule(old, &new));
     if changed {
         // End the assignments first: outcomes that are counted now belong to the old record's
         // account.

@@ -13,6 +13,8 @@ pub(crate) mod objective_sync;
 mod past_windows;
 mod pauses;
 pub(crate) mod quotients;
+mod renamed_checks;
+pub mod renames;
 pub(crate) mod windows;
 
 use std::collections::BTreeSet;
@@ -20,12 +22,13 @@ use std::collections::BTreeSet;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
-use crate::alerting;
 use crate::alerting::conditions::slo_alerts;
 use crate::alerting::outbox::deleted_receivers;
 use crate::fleet::placement;
 use crate::refusal::refused;
 use crate::state::{State, audit, events, resource_key};
+use crate::table::Record;
+use crate::{alerting, history, slo};
 use admission::Change;
 use difference::difference;
 
@@ -53,34 +56,26 @@ pub(crate) fn apply(
     if !judged && !admission::reference_problems(state, &change).is_empty() {
         return Err(refused(RefusalCode::Conflict, "the resources changed meanwhile; try again"));
     }
-    let mut changes = Vec::new();
+    let renamings = renames::admit(state, &change, &op.renames)?;
     // Probes whose checks must be updated, as (namespace, name).
     let mut probes = grants::give(state, command, op);
-    for key in &op.delete {
-        if let Some(old) =
-            state.remove_resource(&resource_key(&key.kind, &key.namespace, &key.name))
-        {
-            note_probe(&old, &mut probes);
-            slo_alerts::on_deleted(state, &old, op.purge);
-            windows::on_deleted(state, &old);
-            deleted_receivers::on_deleted(state, &old);
-            record(state, command, &old, "deleted", &old.document_json, "");
-            changes.push(ResourceChange {
-                key: Some(key.clone()),
-                action: "deleted".to_owned(),
-                generation: old.generation,
-            });
-        }
-    }
+    let renamed = renames::apply(state, command, &renamings);
+    renamed.formers.values().flatten().for_each(|old| note_probe(old, &mut probes));
+    let mut changes = delete(state, command, op, &mut probes);
     for new in &op.put {
-        changes.push(put(state, command, new, &mut probes));
+        let former = renamed.formers.get(&new.key());
+        changes.push(put(state, command, new, former, &mut probes));
     }
     if changes.iter().any(|c| c.action != "unchanged") {
         state.meta_mut().resource_revision += 1;
     }
+    // What has not moved to a new name ends as at a deletion, but the result does not say so.
+    let reported = changes.len();
+    changes.extend(renamings.iter().map(|renaming| deletion(renaming.from, 0)));
     let changed: Vec<&ResourceKey> =
         changes.iter().filter(|c| c.action != "unchanged").filter_map(|c| c.key.as_ref()).collect();
-    let objectives = objective_sync::sync(state, &changed, &mut probes);
+    let mut objectives = objective_sync::sync(state, &changed, &mut probes);
+    objectives.extend(renamed.objectives);
     let fleet =
         if probes.is_empty() { placement::Fleet::default() } else { placement::Fleet::of(state) };
     for (namespace, probe) in &probes {
@@ -92,13 +87,42 @@ pub(crate) fn apply(
     alerting::on_resources_changed(state, &changed);
     crate::gameday::launch::on_resources_changed(state, &changed, &command.actor);
     crate::drills::on_resources_changed(state, &changed);
+    history::identities::trim(state);
+    slo::identities::trim(state);
+    changes.truncate(reported);
     Ok(changes)
 }
 
+fn deletion(key: &ResourceKey, generation: u64) -> ResourceChange {
+    ResourceChange { key: Some(key.clone()), action: "deleted".to_owned(), generation }
+}
+
+fn delete(
+    state: &mut State,
+    command: &Command,
+    op: &ApplyResources,
+    probes: &mut BTreeSet<(String, String)>,
+) -> Vec<ResourceChange> {
+    let mut changes = Vec::new();
+    for key in &op.delete {
+        let Some(old) = state.remove_resource(&renames::table_key(key)) else { continue };
+        note_probe(&old, probes);
+        history::identities::on_deleted(state, &old);
+        slo_alerts::on_deleted(state, &old, op.purge);
+        windows::on_deleted(state, &old);
+        deleted_receivers::on_deleted(state, &old);
+        record(state, command, &old, "deleted", &old.document_json, "");
+        changes.push(deletion(key, old.generation));
+    }
+    changes
+}
+
+/// Stores a resource. `former` is set for a rename, and has the old resource if that existed.
 fn put(
     state: &mut State,
     command: &Command,
     new: &Resource,
+    former: Option<&Option<Resource>>,
     probes: &mut BTreeSet<(String, String)>,
 ) -> ResourceChange {
     let now = state.now();
@@ -107,8 +131,9 @@ fn put(
     let same = |old: &Resource| {
         old.spec == new.spec && old.labels == new.labels && old.document_json == new.document_json
     };
-    let known = state.resources.get(&key);
+    let known = former.map_or(state.resources.get(&key), Option::as_ref);
     let (action, generation) = match known {
+        _ if former.is_some() => ("renamed", known.map_or(1, |old| old.generation + 1)),
         Some(old) if same(old) && old.from_browser == from_browser => ("unchanged", old.generation),
         Some(old) => ("configured", old.generation + u64::from(old.spec != new.spec)),
         None => ("created", 1),
@@ -126,8 +151,9 @@ fn put(
             from_browser,
             ..new.clone()
         });
-        if let Some(old) = &old {
-            note_probe(old, probes);
+        match &old {
+            Some(old) => note_probe(old, probes),
+            None => history::identities::on_created(state, new),
         }
         windows::on_put(state, old.as_ref(), new);
         deleted_receivers::on_put(state, new);

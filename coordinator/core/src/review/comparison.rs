@@ -24,6 +24,7 @@ use crate::alerting::routes;
 use crate::checks::{self, zones::record};
 use crate::drills::foresight::Foresight;
 use crate::resources::objective_sync::{self, Names};
+use crate::resources::renames;
 use crate::slo;
 use crate::state::resource_change::resource_key_of;
 use crate::state::{State, resource_key, slos};
@@ -141,6 +142,14 @@ impl Comparison {
         }
     }
 
+    /// Takes the renames among these deletions and new resources.
+    pub fn set_renames(&mut self, renames: &[Rename]) {
+        let subjects = |rename: &Rename| {
+            Some((subject_of(rename.from.as_ref()?)?, subject_of(rename.to.as_ref()?)?))
+        };
+        self.findings.renames = renames.iter().filter_map(subjects).collect();
+    }
+
     /// Copies a stored resource, if both sides need it.
     pub fn see_resource(&mut self, real: &State, resource: &Resource) {
         let Resource { kind, namespace, name, .. } = resource;
@@ -218,8 +227,8 @@ impl Comparison {
             }
             changed.push(key);
             let Some(new) = new else {
-                if key.kind == Kind::Slo {
-                    let subject = Subject::new(Kind::Slo, &key.namespace, &key.name);
+                let subject = Subject::new(Kind::Slo, &key.namespace, &key.name);
+                if key.kind == Kind::Slo && !self.findings.renames.contains_key(&subject) {
                     self.findings.lost_histories.insert(subject, None);
                 }
                 continue;
@@ -245,11 +254,18 @@ impl Comparison {
         let all = sides.iter().flat_map(|side| slos::resolved(&side.state));
         let on_events = all.filter(|(_, spec)| spec.probe.is_empty());
         let groups: BTreeMap<Key, _> = on_events.map(|(slo, _)| (slo.key(), slo)).collect();
-        for group in groups.into_values() {
-            let name = slos::split_group(&group.name).map_or(&*group.name, |(whole, _)| whole);
-            let found = sides.map(|side| slos::find(&side.state, &group.namespace, name));
-            let subject = Subject::new(Kind::Slo, &group.namespace, name);
+        let renamed = groups.values().filter_map(|old| self.rename_objective(old));
+        let renamed: BTreeMap<Key, Resource> = renamed.collect();
+        let new_names = BTreeSet::from_iter(renamed.values().map(Record::key));
+        for (key, group) in groups.into_iter().filter(|(key, _)| !new_names.contains(key)) {
+            let versions = [group, renamed.get(&key).unwrap_or(group)];
+            let names = versions
+                .map(|one| slos::split_group(&one.name).map_or(&*one.name, |(whole, _)| whole));
+            let found =
+                [0, 1].map(|i| slos::find(&sides[i].state, &versions[i].namespace, names[i]));
+            let subject = Subject::new(Kind::Slo, &versions[1].namespace, names[1]);
             let mut both = [0, 1].map(|side| {
+                let group = versions[side];
                 let burn = |(slo, spec)| (Way::Burn, sides[side].of_objective(slo, spec, group));
                 Outlooks::from_iter(found[side].map(burn))
             });
@@ -261,6 +277,14 @@ impl Comparison {
             let goals = Goals { deadline, accepted: BTreeMap::new() };
             self.findings.compare(&subject, both.each_ref(), &goals);
         }
+    }
+
+    /// If the SLO of an objective is renamed: its old key, and a copy with the new name.
+    fn rename_objective(&self, old: &Resource) -> Option<(Key, Resource)> {
+        let slo = slos::slo_name(&old.name);
+        let new = self.findings.renames.get(&Subject::new(Kind::Slo, &old.namespace, slo))?;
+        let name = old.name.replacen(slo, &new.name, 1);
+        Some((old.key(), Resource { namespace: new.namespace.clone(), name, ..old.clone() }))
     }
 
     /// Copies a stored resource if it is a probe that the change concerns.
@@ -279,7 +303,11 @@ impl Comparison {
     /// Compares the checks of a stored probe.
     pub fn compare_probe(&mut self, stored: &StoredProbe) {
         let old = &stored.resource;
-        let changed = self.change.remove(&old.key());
+        let mut changed = self.change.remove(&old.key());
+        let subject = Subject::new(Kind::Probe, &old.namespace, &old.name);
+        if let Some(new) = self.findings.renames.get(&subject) {
+            changed = self.change.remove(&resource_key(new.kind, &new.namespace, &new.name));
+        }
         let new = changed.as_ref().map_or(Some(old), |(_, new)| new.as_ref());
         let mut before =
             judge(&mut self.before, &mut self.foresight, self.parsers, old, Some(stored), |_| None);
@@ -405,14 +433,14 @@ fn judge(
     };
     let mut all = BTreeMap::new();
     for mut check in checks::of_targets(&side.state, namespace, name, targets) {
-        if let Ok(place) = known.binary_search_by(|old| old.check.cmp(&check.check)) {
+        if let Ok(place) = known.binary_search_by(|old| old.target_key.cmp(&check.target_key)) {
             record::inherit(&side.state, &mut check, &known[place]);
         }
         let target = check.target_key.clone();
         let doubt = check.spec.as_ref().and_then(&doubt_of);
         let judged = Judged {
             subject: Subject { target, ..Subject::new(Kind::Probe, namespace, name) },
-            request: request_of(&check),
+            request: renames::request_of(check.spec.clone().unwrap_or_default()),
             muting: side.muting_target(probe, spec, &check.target_key),
             goals: Goals { deadline, accepted: spec.drill.clone().unwrap_or_default().accepted },
             outlooks: side.of_check(foresight, spec, check, doubt),
@@ -421,17 +449,6 @@ fn judge(
     }
     side.state.resources.remove(&probe.key());
     all
-}
-
-/// What a check sends and expects. For a job, that is only its token.
-fn request_of(check: &CheckRecord) -> CheckSpec {
-    let CheckSpec { mut kind, net, invert, fail_on, .. } = check.spec.clone().unwrap_or_default();
-    if let Some(job) = checks::push_spec(check) {
-        let token_secret_ref = job.token_secret_ref.clone();
-        let job = PushCheck { token_secret_ref, ..PushCheck::default() };
-        kind = Some(CheckKind { kind: Some(check_kind::Kind::Push(job)) });
-    }
-    CheckSpec { kind, net, invert, fail_on, ..CheckSpec::default() }
 }
 
 /// Adds failure modes that page like `outage` before the change, and not at all after it.

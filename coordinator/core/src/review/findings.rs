@@ -77,6 +77,8 @@ pub struct Findings {
     pub relabelled: BTreeSet<Subject>,
     /// The subjects whose history ends, each with its new name if it seems to have one.
     pub lost_histories: BTreeMap<Subject, Option<Subject>>,
+    /// The new name of each resource that the change renames, by its old name.
+    pub renames: BTreeMap<Subject, Subject>,
 }
 
 impl Findings {

@@ -8,7 +8,7 @@ use probity_proto::v1::*;
 
 use super::buckets::{self, QUARTER_US};
 use super::objectives::Lookup;
-use super::{feed, periods, policy};
+use super::{feed, identities, periods, policy};
 use crate::state::{State, slos};
 use crate::table::path_key;
 
@@ -23,7 +23,8 @@ pub(crate) fn ensure(state: &mut State, namespace: &str, name: &str, spec: &SloS
     let hourly = hours_kept(spec, &rules);
     let wanted = widths(spec, &rules, hourly);
     let step_us = wanted[0].0;
-    let known = state.ledgers.get(&key);
+    identities::revive(state, &key);
+    let known = state.ledgers.get(&key).filter(|ledger| !identities::has_only_periods(ledger));
     let (feed, keeps_counts) =
         next_feed(state, &slos::lookup(state, namespace), known, spec, step_us);
     if !keeps_counts {
@@ -52,8 +53,9 @@ pub(crate) fn ensure(state: &mut State, namespace: &str, name: &str, spec: &SloS
     let excluded = excluded(old.excluded.take(), needs_quarters, hourly);
     // Evaluate the SLO at once, because its rules may have changed.
     let (window_us, judge_at_us) = (spec.window_us, now);
-    let mut new =
-        LedgerRecord { series, excluded, feed, window_us, deleted_at_us: 0, judge_at_us, ..old };
+    let mut new = LedgerRecord { series, excluded, feed, window_us, judge_at_us, ..old };
+    new.deleted_at_us = 0;
+    new.expires_at_us = 0;
     periods::follow(&mut new, spec, now, state.calendar().ahead_us());
     if let Some(old) = state.ledgers.get(&key) {
         state.index.remove_ledger(old);

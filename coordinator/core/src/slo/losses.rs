@@ -13,6 +13,16 @@ use crate::table::path_key;
 
 /// The warnings for an SLO as it is after `change`. Other resources have none.
 pub fn notes(state: &State, change: &Change<'_>, slo: &Resource) -> Vec<Note> {
+    notes_since(state, change, slo, [&slo.namespace, &slo.name])
+}
+
+/// Like [`notes`], for an SLO that is stored under this namespace and name.
+pub fn notes_since(
+    state: &State,
+    change: &Change<'_>,
+    slo: &Resource,
+    [namespace, name]: [&str; 2],
+) -> Vec<Note> {
     let after = After { state, change };
     let get = after.lookup(&slo.namespace);
     if slo.kind != ResourceKind::Slo || get(ResourceKind::Slo, &slo.name).is_none() {
@@ -21,11 +31,13 @@ pub fn notes(state: &State, change: &Change<'_>, slo: &Resource) -> Vec<Note> {
     let new = objectives::resolve(slo, &get);
     let note = |(old, _): (&Resource, &SloSpec)| {
         let ledger = state.ledgers.get(&path_key([&old.namespace, &old.name]))?;
-        let spec = new.iter().find(|new| new.name == old.name).and_then(slos::spec_of);
+        let own = old.name.strip_prefix(name);
+        let same = new.iter().find(|new| new.name.strip_prefix(slo.name.as_str()) == own);
+        let spec = same.and_then(slos::spec_of);
         let why = why(state, &get, ledger, spec)?;
         Some(Note::new("warning: this drops counts of ", "SLO", &old.name, format!(": {why}")))
     };
-    let old = slos::objectives_of(state, &slo.namespace, &slo.name);
+    let old = slos::objectives_of(state, namespace, name);
     old.filter(|(_, spec)| spec.group.is_none()).filter_map(note).collect()
 }
 

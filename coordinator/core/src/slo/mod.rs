@@ -13,6 +13,7 @@ pub(crate) mod fault_periods;
 pub mod feed;
 mod forecast;
 pub mod groups;
+pub(crate) mod identities;
 pub mod impossible;
 pub mod late_counts;
 pub(crate) mod layout;

@@ -151,8 +151,21 @@ pub(crate) fn advance(state: &mut State, key: &str) {
 /// Stores the totals of the periods that have ended by `until_us`. A new ledger first gets the time
 /// to read its past.
 pub(super) fn close(state: &mut State, key: &str, until_us: i64) {
-    let is_settled = |ledger: &&LedgerRecord| ledger.created_at_us <= state.now() - SETTLE_US;
-    let Some(ledger) = state.ledgers.get(key).filter(is_settled) else { return };
+    let is_settled = |ledger: &LedgerRecord| ledger.created_at_us <= state.now() - SETTLE_US;
+    if state.ledgers.get(key).is_some_and(is_settled) {
+        store_totals(state, key, until_us);
+    }
+}
+
+/// Stores the totals of all periods that have begun, and drops the others.
+pub(super) fn freeze(state: &mut State, key: &str) {
+    let now = state.now();
+    ledger::update(state, key, |ledger| ledger.periods.retain(|period| period.start_us <= now));
+    store_totals(state, key, i64::MAX);
+}
+
+fn store_totals(state: &mut State, key: &str, until_us: i64) {
+    let Some(ledger) = state.ledgers.get(key) else { return };
     let periods = ledger.periods.iter().enumerate();
     let due = periods.filter(|(_, period)| period.totals.is_none() && period.end_us <= until_us);
     let due: Vec<_> = due.map(|(i, period)| (i, totals(state, ledger, period))).collect();

@@ -23,6 +23,8 @@ pub(crate) struct CurrentCommand {
     pub(crate) replanned: BTreeSet<String>,
     /// The rows of the outbox that need a new key, because their recurrence has lasted.
     pub(crate) recurred_rows: Vec<Key>,
+    /// The new names of the checks whose probe this command has renamed.
+    pub(crate) renamed: BTreeSet<String>,
     /// The checks whose runs have shown that they may need other probers.
     pub(crate) misplaced: BTreeSet<String>,
     /// The checks and the times of the streaks of bad runs that ended during this command.

@@ -288,10 +288,12 @@ fn prober_changes(prober: &ProberRecord) -> impl Iterator<Item = (i64, String)> 
 pub(crate) const NEVER: i64 = i64::MAX;
 
 /// Returns the time of the SLO's next evaluation. If the SLO was deleted, returns the time at which
-/// to remove its ledger.
+/// to remove its buckets or its ledger.
 pub(crate) fn due_at(ledger: &LedgerRecord) -> i64 {
     if ledger.deleted_at_us == 0 {
         ledger.judge_at_us
+    } else if ledger.expires_at_us != 0 {
+        ledger.expires_at_us
     } else {
         ledger.deleted_at_us.saturating_add(i64::try_from(ledger.window_us).unwrap_or(NEVER))
     }

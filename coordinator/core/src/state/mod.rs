@@ -18,6 +18,7 @@ pub mod invited;
 pub(crate) mod label_index;
 pub(crate) mod log_gap;
 pub(crate) mod presence;
+pub(crate) mod renaming;
 pub mod requests;
 pub(crate) mod resource_change;
 pub(crate) mod route_index;
@@ -280,6 +281,8 @@ state! {
     open_history: OpenHistoryRecord = 120, key |r| Key::from(&r.check);
     /// The settled streaks of runs that episodes and charts still need.
     past_runs: PastRunsRecord = 125, key |r| Key::from(&r.check);
+    /// The former names of probes, and the deleted probes.
+    identities: IdentityRecord = 1350, key |r| path_key([&r.namespace, &r.probe]);
     /// The files of the history, by tier and age.
     history_segments: HistorySegmentRecord = 121,
         key |r| path_key([r.tier().as_str_name(), &number_key(r.number)]);

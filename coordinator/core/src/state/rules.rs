@@ -115,4 +115,6 @@ rules! {
     Archive = 8;
     /// A lasting recurrence gets a new key, also if it began in the first minute of the old one.
     EarlyRecurrencesPage = 8;
+    /// A renamed probe or SLO keeps its records, and a deleted one stays in the reports.
+    Identities = 8;
 }

@@ -78,9 +78,11 @@ impl Kind for AlertmanagerReceiver {
 /// Returns the labels of an alert as Alertmanager knows them. Before version 0.27, it refuses an
 /// alert with a name such as `app.kubernetes.io/name`. So in the labels of a probe such characters
 /// become `_`, and a name that needs no change wins. The labels of a policy keep their names,
-/// because routes in a newer Alertmanager can rely on them.
+/// because routes in a newer Alertmanager can rely on them. An alert that was open at a rename
+/// keeps the old name, because other labels would be another alert.
 pub(crate) fn labels(episode: &EpisodeRecord) -> BTreeMap<String, String> {
-    let mut labels = episode.labels.clone();
+    let first = episode.first_identity.as_ref();
+    let mut labels = first.map_or(&episode.labels, |first| &first.labels).clone();
     labels.values_mut().for_each(|value| *value = hide_in_label(value).into_owned());
     for name in &episode.inherited_labels {
         let mut plain = name.replace(|c: char| !c.is_ascii_alphanumeric(), "_");

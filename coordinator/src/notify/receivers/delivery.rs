@@ -68,7 +68,9 @@ impl Event {
 impl Delivery {
     /// Hides the credentials in URLs, such as the key of a target. The links of the owner stay.
     pub(crate) fn without_credentials(mut self) -> Delivery {
-        for label in self.episode.labels.values_mut().chain([&mut self.episode.slo]) {
+        let EpisodeRecord { labels, first_identity, slo, .. } = &mut self.episode;
+        let first = first_identity.iter_mut().flat_map(|first| first.labels.values_mut());
+        for label in labels.values_mut().chain(first).chain([slo]) {
             *label = hide_in_label(label).into_owned();
         }
         let words = &mut self.words;
@@ -176,7 +178,11 @@ pub(crate) fn key(row: &OutboxRecord, episode: &EpisodeRecord, bytes_max: usize)
         group => (&row.group_cluster_id, format!("{namespace}#{group}")),
     };
     let slash = if cluster_id.is_empty() { "" } else { "/" };
-    match format!("{cluster_id}{slash}{}", name_at_pager(row)) {
+    let name = match &episode.first_identity {
+        Some(first) if row.group == 0 => first.id.clone(),
+        Some(_) | None => name_at_pager(row),
+    };
+    match format!("{cluster_id}{slash}{name}") {
         long if long.len() <= bytes_max && credentials::find(&long, Scope::Urls).is_empty() => long,
         _ => format!("{cluster_id}{slash}{short}"),
     }

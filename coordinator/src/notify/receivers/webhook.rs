@@ -88,15 +88,20 @@ fn chat(webhook: &WebhookReceiver) -> Option<&'static Format> {
 /// reminders can repeat after a return to old data.
 fn cloud_event(delivery: &Delivery, texts: &Texts) -> Value {
     let (episode, word) = (&delivery.episode, delivery.event().word());
+    // The receiver must recognize an alert whose source was renamed after it fired.
+    let (episode_id, labels) = match &episode.first_identity {
+        Some(first) => (&first.id, &first.labels),
+        None => (&episode.id, &episode.labels),
+    };
     let mut data = json!({
         "status": word,
-        "episode": hide_in_label(&episode.id),
-        "labels": episode.labels,
+        "episode": hide_in_label(episode_id),
+        "labels": labels,
         "annotations": texts.annotations,
         "startsAt": rfc3339(episode.fired_at_us),
     });
     let (mut id, mut at_us) =
-        (format!("{}/{word}", hide_in_label(&episode.id)), episode.fired_at_us);
+        (format!("{}/{word}", hide_in_label(episode_id)), episode.fired_at_us);
     match delivery.event() {
         Event::Firing | Event::Acknowledged | Event::Unacknowledged => {}
         Event::Reminder => {

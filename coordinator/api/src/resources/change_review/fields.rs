@@ -61,6 +61,7 @@ pub(super) fn unverified(findings: &Findings) -> Unverified {
     // A renamed probe is compared with its previous version.
     let renamed = findings.lost_histories.iter();
     let renamed = renamed.filter_map(|(old, new)| Some((old.resource(), new.as_ref()?.resource())));
+    let renamed = renamed.chain(findings.renames.clone());
     let kept = findings.documents.keys().map(|one| (one.clone(), one.clone()));
     let mut all = Unverified::new();
     for (was, subject) in BTreeSet::from_iter(kept.chain(renamed)) {

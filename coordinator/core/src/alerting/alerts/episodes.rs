@@ -169,9 +169,16 @@ pub(crate) fn resolve(state: &mut State, id: &str) {
     let Some(episode) = episodes_mut(state).get_mut(id) else { return };
     episode.resolved_at_us = now;
     let (namespace, source) = (episode.namespace.clone(), episode.slo.clone());
+    let predecessor = std::mem::take(&mut episode.predecessor);
+    let ending = episode.ending();
+    let outage = episode.outage;
     timeline::note(state, id, timeline::event(now, EpisodeEventKind::Resolved));
     state.current.episodes.insert(id.to_owned());
     state.current.recheck_source(&namespace, &source);
+    if let Some(left_behind) = episodes_mut(state).get_mut(&predecessor) {
+        left_behind.outage = outage;
+        end(state, &predecessor, ending);
+    }
 }
 
 /// Ends an episode whose problem may go on, and records why.
@@ -196,14 +203,22 @@ pub(crate) fn replace(
 
     // The alert itself fires without a break, so game days must not learn of a resolve.
     let facts = std::mem::take(&mut state.current.facts);
+    set_predecessor(state, &old.id, String::new());
     end(state, &old.id, ending);
     let id = open(state, &alert, labels, old.annotations, found);
+    set_predecessor(state, &id, old.predecessor);
     state.current.facts = facts;
     state.current.has_quiet_episodes = true;
     record_firing(state, &id);
     alert.episode.clone_from(&id);
     state.alerts.put(alert);
     id
+}
+
+fn set_predecessor(state: &mut State, id: &str, predecessor: String) {
+    if let Some(episode) = episodes_mut(state).get_mut(id) {
+        episode.predecessor = predecessor;
+    }
 }
 
 /// What the keys of a new episode begin with. Numbers repeat if all hosts return to an old image,

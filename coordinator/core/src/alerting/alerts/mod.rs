@@ -15,6 +15,7 @@ pub(crate) mod named;
 pub(crate) mod observations;
 mod permit;
 pub(crate) mod regional;
+pub(crate) mod renames;
 pub(super) mod retention;
 pub(crate) mod scope;
 pub(crate) mod timeline;

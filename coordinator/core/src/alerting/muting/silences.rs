@@ -20,6 +20,7 @@ use crate::alerting::{AlertSource, incidents};
 use crate::checks;
 use crate::refusal::refused;
 use crate::slo::{self, policy};
+use crate::state::renaming::Renaming;
 use crate::state::{Rule, State, audit, events};
 use crate::table::path_key;
 
@@ -115,6 +116,48 @@ pub(crate) fn drop_ended(state: &mut State) {
         state.silences.remove(&path_key([&silence.namespace, &silence.id]));
         record(state, &silence, "is over".to_owned());
     }
+}
+
+/// Makes the silences that name a renamed probe or SLO mute it under its new name. Another
+/// namespace gets copies, as far as its limits allow: the old receivers can still have its alerts.
+pub(crate) fn follow_rename(state: &mut State, renaming: Renaming<'_>) {
+    let namespace = &renaming.to.namespace;
+    let all = state.silences.prefix(&key::prefix(&[&renaming.from.namespace]));
+    for new in Vec::from_iter(all.filter_map(|silence| renamed(silence, renaming))) {
+        let mut new = SilenceRecord { namespace: namespace.clone(), ..new };
+        if renaming.leaves_namespace() {
+            let of_namespace = state.silences.prefix(&key::prefix(&[namespace])).count();
+            if of_namespace >= NAMESPACE_SILENCES_MAX || state.silences.len() >= SILENCES_MAX {
+                return;
+            }
+            state.meta_mut().next_silence += 1;
+            new.id = format!("s-{}", state.meta().next_silence);
+            new.r#match.remove("namespace");
+        }
+        state.silences.put(new);
+        state.current.recheck_namespace(namespace);
+    }
+}
+
+/// A silence with the new name, if it has the old one.
+fn renamed(silence: &SilenceRecord, renaming: Renaming<'_>) -> Option<SilenceRecord> {
+    let mut new = silence.clone();
+    let mut has_name = false;
+    let label = if renaming.is_of_probe() { "probe" } else { "slo" };
+    if let Some(value) = new.r#match.get_mut(label)
+        && slo::slo_name(value) == renaming.from.name
+    {
+        *value = renaming.name(value);
+        has_name = true;
+    }
+    for alert in new.incident.iter_mut().flat_map(|incident| &mut incident.alerts) {
+        let source = alert.rsplit_once('/').map_or("", |(source, _)| source);
+        if renaming.has_source(AlertSource::parse(source)) {
+            *alert = renaming.name(alert);
+            has_name = true;
+        }
+    }
+    has_name.then_some(new)
 }
 
 /// When the next silence ends.

@@ -114,6 +114,10 @@ pub(super) fn of_episode(episode: &EpisodeRecord) -> OutageSubject {
         subject.name = probe.to_owned();
         subject.target = target.to_owned();
     }
+    if let Some(moved) = &episode.moved_subject {
+        subject.namespace.clone_from(&moved.namespace);
+        subject.name.clone_from(&moved.name);
+    }
     subject
 }
 
@@ -124,7 +128,11 @@ pub(crate) fn under_burn<'a>(
 ) -> impl Iterator<Item = &'a OutageRecord> + use<'a> {
     let found = burn_of_runs(episode).map(|burn| {
         let limits = [0, burn.max_duration_us];
-        let all = state.outages.prefix(&key::prefix(&[&episode.namespace, &burn.probe]));
+        let prefix = match &episode.moved_subject {
+            Some(moved) => key::prefix(&[&moved.namespace, &moved.name]),
+            None => key::prefix(&[&episode.namespace, &burn.probe]),
+        };
+        let all = state.outages.prefix(&prefix);
         all.filter(move |o| {
             of(o).kind() == SubjectKind::Check
                 && !is_regional(o)

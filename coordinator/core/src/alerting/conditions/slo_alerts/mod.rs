@@ -13,8 +13,10 @@ use probity_proto::units::HOUR_US;
 use probity_proto::v1::*;
 
 use crate::slo::buckets::floor;
-use crate::slo::{feed, find, groups, layout, ledger, objectives_of, periods, slices, slo_name};
-use crate::state::State;
+use crate::slo::{
+    feed, find, groups, identities, layout, ledger, objectives_of, periods, slices, slo_name,
+};
+use crate::state::{Rule, State};
 use crate::table::path_key;
 
 /// Maximum number of SLOs that one command evaluates. The limit is needed because after an apply of
@@ -22,10 +24,8 @@ use crate::table::path_key;
 const EVALUATED_PER_COMMAND: usize = 500;
 
 /// Updates the ledgers and alerts of changed objectives, given by namespace and name. With `purge`,
-/// the ledger of one that is gone is removed at once. Otherwise it stays for the length of its
-/// window, in case the objective is created again.
+/// the ledger of one that is gone is removed at once. Otherwise it stays for the reports.
 pub(crate) fn on_changed(state: &mut State, changed: &BTreeSet<(String, String)>, purge: bool) {
-    let now = state.now();
     // A group sorts after its objective, which makes it again.
     let mut changed = changed.clone();
     while let Some((namespace, name)) = &changed.pop_first() {
@@ -33,7 +33,7 @@ pub(crate) fn on_changed(state: &mut State, changed: &BTreeSet<(String, String)>
         match find(state, namespace, name).map(|(_, spec)| spec.clone()) {
             Some(spec) => layout::ensure(state, namespace, name, &spec),
             None if purge => ledger::forget(state, &key),
-            None => ledger::update(state, &key, |ledger| ledger.deleted_at_us = now),
+            None => identities::retire(state, &key),
         }
         rules::drop_orphans(state, namespace, name);
         let groups = groups::restore(state, namespace, name);
@@ -41,12 +41,19 @@ pub(crate) fn on_changed(state: &mut State, changed: &BTreeSet<(String, String)>
     }
 }
 
-/// Handles a deleted SLO at once, because the same change may create it again.
+/// Handles a deleted SLO at once, because the same change may create it again. The totals of its
+/// periods also need its objectives, which still exist.
 pub(crate) fn on_deleted(state: &mut State, old: &Resource, purge: bool) {
-    if old.kind == ResourceKind::Slo && purge {
-        let objectives = objectives_of(state, &old.namespace, &old.name).map(|(slo, _)| &slo.name);
-        for name in objectives.chain([&old.name]).cloned().collect::<Vec<_>>() {
-            ledger::forget(state, &path_key([&old.namespace, &name]));
+    if old.kind != ResourceKind::Slo {
+        return;
+    }
+    let objectives = objectives_of(state, &old.namespace, &old.name).map(|(slo, _)| &slo.name);
+    for name in objectives.chain([&old.name]).cloned().collect::<Vec<_>>() {
+        let key = path_key([&old.namespace, &name]);
+        if purge {
+            ledger::forget(state, &key);
+        } else if state.follows(Rule::Identities) {
+            identities::retire(state, &key);
         }
     }
 }
@@ -95,7 +102,7 @@ pub(crate) fn evaluate(state: &mut State) {
                 keep_up(state, &key);
                 rules::evaluate_slo(state, &key);
             }
-            _ => ledger::forget(state, &key),
+            _ => identities::expire(state, &key),
         }
     }
 }

@@ -1,0 +1,249 @@
+//! Tests that a renamed or moved probe or SLO keeps its records, and that a deleted one does too.
+
+use std::collections::BTreeMap;
+
+use probity_core::history::{self, Selection, Tier};
+use probity_core::slo::periods;
+use probity_proto::v1::command::Op;
+use probity_proto::v1::command_result::Result as Answer;
+use probity_proto::v1::*;
+
+use crate::common::*;
+use crate::on_call::*;
+
+/// The command that renames resources. Each has its old name as `namespace/name`.
+pub(crate) fn renaming(world: &World, all: Vec<(&str, Resource)>) -> ApplyResources {
+    let base_revision = world.state.meta().resource_revision;
+    let mut op = ApplyResources { base_revision, ..ApplyResources::default() };
+    for (old, new) in all {
+        let key = |namespace: &str, name: &str| ResourceKey {
+            kind: new.kind.clone(),
+            namespace: namespace.to_owned(),
+            name: name.to_owned(),
+        };
+        let (namespace, name) = old.split_once('/').expect("a namespace and a name");
+        let from = key(namespace, name);
+        op.delete.push(from.clone());
+        op.renames.push(Rename { from: Some(from), to: Some(key(&new.namespace, &new.name)) });
+        op.put.push(new);
+    }
+    op
+}
+
+fn rename(world: &mut World, all: Vec<(&str, Resource)>) {
+    let op = renaming(world, all);
+    let answer = world.apply(Op::ApplyResources(op));
+    let Answer::Applied(applied) = answer else { panic!("{answer:?}") };
+    assert!(applied.changes.iter().all(|change| change.action == "renamed"), "{applied:?}");
+}
+
+fn keys_at_pager(on_call: &OnCall) -> Vec<String> {
+    let rows = on_call.world.state.outbox.iter().filter(|row| row.receiver == "pager");
+    rows.map(probity_core::alerting::outbox::name_at_pager).collect()
+}
+
+#[test]
+fn rename_during_an_outage_sends_nothing_until_the_recovery() {
+    let receivers = to(&["pager", "chat", "hook"]);
+    let mut on_call = OnCall::new(receivers, vec![watched("shop", "a", 10, &[])]);
+    on_call.break_(&["shop"]);
+    assert_eq!(on_call.run(80).len(), 3);
+    let keys = keys_at_pager(&on_call);
+
+    rename(&mut on_call.world, vec![("default/shop", watched("store", "a", 10, &[]))]);
+    on_call.break_(&["store"]);
+
+    assert_eq!(on_call.run(120), Vec::<String>::new());
+    assert_eq!(on_call.incidents(), ["store"]);
+    on_call.break_(&[]);
+    let ends = ["hook resolved store", "chat resolved store", "pager resolved store"];
+    assert_eq!(on_call.run(300), ends);
+    assert_eq!(keys_at_pager(&on_call), keys);
+    let episode = on_call.world.state.episodes.iter().next().expect("an episode");
+    assert_eq!(episode.first_identity.as_ref().expect("its first labels").labels["probe"], "shop");
+}
+
+#[test]
+fn rename_during_a_recurrence_resolves_nothing() {
+    let mut on_call = OnCall::new(to(&["chat"]), vec![watched("shop", "a", 10, &[])]);
+    on_call.break_(&["shop"]);
+    on_call.run(80);
+    on_call.break_(&[]);
+    on_call.run(10);
+    on_call.break_(&["shop"]);
+    on_call.run(4);
+
+    rename(&mut on_call.world, vec![("default/shop", watched("store", "a", 10, &[]))]);
+    on_call.break_(&["store"]);
+
+    let messages = on_call.run(200);
+    assert!(messages.iter().all(|message| !message.contains("resolved")), "{messages:?}");
+}
+
+#[test]
+fn moved_probe_pages_its_new_receivers_and_keeps_the_old_page_until_the_recovery() {
+    let mut on_call = OnCall::new(to(&["pager"]), vec![watched("shop", "a", 10, &[])]);
+    let second = on_call.world.state.resources.get("Receiver/default/second").expect("a receiver");
+    let route = resource("Route", "all", resource::Spec::Route(to(&["second"])));
+    let moved = [second.clone(), route].map(|one| Resource { namespace: "pay".to_owned(), ..one });
+    on_call.world.put(moved.into());
+    on_call.break_(&["shop"]);
+    assert_eq!(on_call.run(80), ["pager firing shop"]);
+
+    rename(&mut on_call.world, vec![("default/shop", watched("pay/store", "a", 10, &[]))]);
+    on_call.break_(&["pay/store"]);
+
+    assert_eq!(on_call.run(120), ["second firing store"]);
+    on_call.break_(&[]);
+    let mut ends = on_call.run(300);
+    ends.sort();
+    assert_eq!(ends, ["pager resolved shop", "second resolved store"]);
+}
+
+#[test]
+fn silence_follows_its_probe() {
+    for new in ["default/store", "pay/store"] {
+        let mut on_call = OnCall::new(to(&["pager"]), vec![watched("shop", "a", 10, &[])]);
+        on_call.world.apply(Op::AddSilence(AddSilence {
+            namespace: "default".to_owned(),
+            alert: "shop".to_owned(),
+            duration_us: HOUR as u64,
+            ..AddSilence::default()
+        }));
+
+        rename(&mut on_call.world, vec![("default/shop", watched(new, "a", 10, &[]))]);
+        on_call.break_(&[new]);
+        on_call.run(60);
+
+        let episode = on_call.world.state.episodes.prefix(&new.replace('/', "/probe:")).next();
+        assert!(episode.expect("an alert").held, "{new}");
+    }
+}
+
+/// One prober, and the files of the history.
+struct Site {
+    world: World,
+    files: BTreeMap<u64, Vec<u8>>,
+}
+
+impl Site {
+    fn new(resources: Vec<Resource>) -> Site {
+        let mut world = World::new();
+        world.join("p0", "a");
+        world.put(resources);
+        let mut site = Site { world, files: BTreeMap::new() };
+        site.run(2, Reason::Good);
+        site
+    }
+
+    fn run(&mut self, minutes: i64, reason: Reason) {
+        for _ in 0..minutes {
+            self.world.pass(60 * S);
+            for check in self.world.state.checks.keys() {
+                self.world.report(&check, "p0", reason);
+            }
+            let sealed = history::take_sealed(&mut self.world.state);
+            self.files.extend(sealed.into_iter().map(|segment| (segment.hash, segment.data)));
+        }
+    }
+
+    fn bad_runs(&self, check: &str) -> i64 {
+        let checks = [check.to_owned()].into();
+        let selection = Selection::of(&self.world.state, Tier::MINUTES, checks, 0..i64::MAX);
+        let mut bad = 0;
+        selection.read(
+            |hash| self.files.get(&hash).cloned(),
+            |_, _, cells| bad += cells.iter().map(|cell| cell.counts.bad).sum::<i64>(),
+        );
+        bad
+    }
+
+    fn bad_in_report(&self, namespace: &str, slo: &str) -> u64 {
+        let periods = periods::report(&self.world.state, namespace, slo);
+        periods.iter().map(|period| period.totals.bad).sum()
+    }
+}
+
+#[test]
+fn history_and_budget_follow_each_rename_and_leave_the_old_name_empty() {
+    let mut site = Site::new(vec![probe("shop", 30 * S), slo("shop", "shop", 0)]);
+    site.run(10, Reason::StatusMismatch);
+    site.run(70, Reason::Good);
+    let bad = site.bad_runs("default/shop");
+    assert!(bad > 0 && !site.files.is_empty(), "{bad} bad runs, {} files", site.files.len());
+    let in_pay = |one: Resource| Resource { namespace: "pay".to_owned(), ..one };
+
+    let store = [probe("store", 30 * S), slo("store", "store", 0)];
+    rename(&mut site.world, store.clone().map(|new| ("default/shop", new)).into());
+    site.run(70, Reason::Good);
+    rename(&mut site.world, store.map(|new| ("default/store", in_pay(new))).into());
+    site.world.put(vec![probe("shop", 30 * S), slo("shop", "shop", 0)]);
+    site.run(5, Reason::Good);
+
+    assert_eq!(site.bad_runs("pay/store"), bad);
+    assert_eq!(site.bad_in_report("pay", "store"), bad as u64);
+    assert_eq!(site.bad_runs("default/shop"), 0);
+    assert_eq!(site.bad_in_report("default", "shop"), 0);
+}
+
+#[test]
+fn deleted_probe_keeps_its_own_history_when_another_takes_its_name() {
+    let mut site = Site::new(vec![probe("old", 30 * S)]);
+    site.run(10, Reason::StatusMismatch);
+    site.world.put(vec![probe("new", 30 * S)]);
+    site.run(70, Reason::Good);
+    let bad = site.bad_runs("default/old");
+    site.world.delete("Probe", "old");
+
+    rename(&mut site.world, vec![("default/new", probe("old", 30 * S))]);
+
+    let deleted = site.world.state.identities.iter().find(|one| one.deleted_at_us != 0);
+    let deleted = deleted.expect("the deleted probe");
+    assert_eq!(probity_core::shown_name(&deleted.probe), "old");
+    assert_eq!(site.bad_runs(&format!("default/{}", deleted.probe)), bad);
+    assert_eq!(site.bad_runs("default/old"), 0);
+}
+
+#[test]
+fn deleted_slo_keeps_its_periods_after_its_window() {
+    let mut site = Site::new(vec![probe("shop", 30 * S), slo("shop", "shop", 0)]);
+    site.run(10, Reason::StatusMismatch);
+    let bad = site.bad_in_report("default", "shop");
+    site.world.delete("SLO", "shop");
+    site.world.delete("Probe", "shop");
+
+    site.world.pass(40 * 24 * HOUR);
+
+    assert_eq!(site.world.state.ledgers.get("default/shop").expect("its periods").series, []);
+    assert!(bad > 0);
+    assert_eq!(site.bad_in_report("default", "shop"), bad);
+}
+
+#[test]
+fn slo_that_is_created_again_continues_its_open_period() {
+    let mut site = Site::new(vec![probe("shop", 30 * S), slo("shop", "shop", 0)]);
+    site.run(10, Reason::StatusMismatch);
+    let bad = site.bad_in_report("default", "shop");
+    site.world.delete("SLO", "shop");
+
+    site.world.put(vec![slo("shop", "shop", 0)]);
+    site.run(5, Reason::StatusMismatch);
+
+    assert_eq!(site.bad_in_report("default", "shop"), bad + 10);
+}
+
+#[test]
+fn rename_to_a_name_that_was_taken_meanwhile_changes_nothing() {
+    let mut world = World::new();
+    world.put(vec![probe("shop", S)]);
+    let op = renaming(&world, vec![("default/shop", probe("store", S))]);
+    world.put(vec![probe("store", S)]);
+
+    let answer = world.apply(Op::ApplyResources(op));
+
+    assert!(
+        matches!(&answer, Answer::Refused(r) if r.code() == RefusalCode::Conflict),
+        "{answer:?}"
+    );
+    assert_eq!(world.state.checks.len(), 2);
+}
