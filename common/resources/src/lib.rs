@@ -15,6 +15,7 @@ mod define;
 pub mod discovery;
 mod docs;
 mod errors;
+pub mod former_name;
 pub mod greetings;
 pub mod hidden_fields;
 pub mod import;
@@ -427,6 +428,7 @@ fn read(
         Some((namespace(&metadata, default_namespace, &at, errors), metadata))
     });
     let (namespace, metadata) = metadata.unwrap_or_default();
+    former_name::check(kind, &namespace, &metadata, tree, errors);
     let spec = if definition.needs_spec { top.required("spec", errors) } else { top.get("spec") };
     top.ignore(SERVER_KEYS);
     viewers_copy::reject(tree, errors);

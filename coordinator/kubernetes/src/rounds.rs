@@ -264,6 +264,7 @@ impl Rounds<'_> {
             }
         }
         let attempts = &*attempts;
+        let waiting = plan::waiting_renames(config, &objects.all, &stored);
         let evidence = |key: &Key| {
             // A failure belongs to the version that was tried.
             let is_same =
@@ -271,7 +272,7 @@ impl Rounds<'_> {
             let last = attempts.get(&key.namespace).filter(is_same);
             Evidence::Read {
                 stored: stored.get(key),
-                failure: last.and_then(|l| l.failures.get(key)),
+                failure: waiting.get(key).or(last.and_then(|l| l.failures.get(key))),
             }
         };
         report(config, client, objects, evidence).await;

@@ -145,6 +145,37 @@ fn plan_touches_only_own_resources_of_complete_lists() {
 }
 
 #[test]
+fn former_name_must_be_in_the_own_namespace() {
+    for (former, is_valid) in [("old", true), ("shop/old", true), ("bank/old", false)] {
+        let wanted = annotated(json!({}), json!({"probity/formerly": former}));
+
+        assert_eq!(wanted.document.is_ok(), is_valid, "{former}");
+    }
+}
+
+#[test]
+fn rename_waits_until_the_former_object_is_deleted_and_takes_only_an_own_resource() {
+    let former = Key { name: "old".to_owned(), ..key() };
+    for (has_object, is_own, is_renamed) in
+        [(false, true, true), (true, true, false), (false, false, false)]
+    {
+        let new = annotated(json!({}), json!({"probity/formerly": "old"}));
+        let mut wanted = HashMap::from([(key(), new)]);
+        wanted.extend(has_object.then(|| (former.clone(), probe(json!({})))));
+        let mut old = stored(Verdict::Up, Reach::Routed);
+        if is_own {
+            old.content.annotations = json!({"probity.dev/owner": config().mark(&former)});
+        }
+
+        let plans = plan::plans(&config(), &wanted, &[(former.clone(), old)].into(), |_| true);
+
+        let plan = plans.get("shop").cloned().unwrap_or_default();
+        assert_eq!(plan.puts.contains_key(&key()), is_renamed, "{has_object}, {is_own}");
+        assert!(plan.deletes.is_empty(), "{plan:?}");
+    }
+}
+
+#[test]
 fn experiment_waits_for_the_version_that_was_applied_with_it() {
     let seen = Instant::now();
     for (spec, name, round_after_s, may_start) in [

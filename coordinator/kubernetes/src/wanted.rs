@@ -7,7 +7,7 @@ use kube::api::DynamicObject;
 use probity_proto::v1::Resource;
 use probity_proto::v1::resource::Spec;
 use probity_resources::manifests::confinement;
-use probity_resources::{Problem, SourceFile};
+use probity_resources::{Problem, SourceFile, former_name};
 use serde_json::{Value, json};
 
 use crate::conditions::Finding;
@@ -29,6 +29,8 @@ pub(crate) struct Document {
     pub(crate) text: Arc<str>,
     pub(crate) content: Content,
     pub(crate) warnings: Vec<String>,
+    /// The resource whose records it takes over.
+    pub(crate) former: Option<Key>,
 }
 
 impl Wanted {
@@ -71,6 +73,10 @@ fn convert(config: &Config, key: &Key, object: &DynamicObject) -> Result<Documen
         let hint = "only the operator's trusted namespaces may reach beyond themselves";
         return Err(Failure::Forbidden(describe_problem("", &found.join("; "), hint)));
     }
+    if let Some((message, hint)) = former_name::foreign_in_kubernetes(&resource) {
+        return Err(Failure::Forbidden(describe_problem(former_name::PATH, &message, hint)));
+    }
+    let former = former_name::of(&resource).map(|old| Key { name: old.name, ..key.clone() });
     let mut stored: Value = serde_json::from_str(&resource.document_json)
         .map_err(|e| Failure::Invalid(e.to_string()))?;
     let content = Content {
@@ -78,7 +84,7 @@ fn convert(config: &Config, key: &Key, object: &DynamicObject) -> Result<Documen
         annotations: stored["metadata"]["annotations"].take(),
         spec: stored["spec"].take(),
     };
-    Ok(Document { text: to_text(&document).into(), content, warnings })
+    Ok(Document { text: to_text(&document).into(), content, warnings, former })
 }
 
 /// Unknown keys beside `spec` stay, so that the parser reports a wrong indentation.

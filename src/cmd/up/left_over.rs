@@ -55,7 +55,7 @@ impl AppliedList {
             let ResourceKey { kind, namespace, name } = change.key.clone().unwrap_or_default();
             let key = [kind, namespace, name];
             entries.insert(key.clone(), left.remove(&key).flatten());
-            if change.action == "created" {
+            if matches!(change.action.as_str(), "created" | "renamed") {
                 created.push(key);
             }
         }
@@ -71,6 +71,23 @@ impl AppliedList {
         entries.extend(left);
         let text: String = entries.iter().map(format_line).collect();
         if text == stored { Ok(()) } else { write(&self.path, &text, 0o600) }
+    }
+
+    /// The resources that the files have created, and that are not among `present`.
+    pub(super) async fn gone(
+        &self,
+        api: &mut Api,
+        present: Vec<ResourceKey>,
+    ) -> Result<Vec<ResourceKey>, Fail> {
+        let mut left = self.read();
+        for key in present {
+            left.remove(&[key.kind, key.namespace, key.name]);
+        }
+        left.retain(|_, created| created.is_some());
+        let existing = existing(api, left.keys()).await?;
+        left.retain(|key, created| existing.get(key) == Some(&*created));
+        let keys = left.into_keys();
+        Ok(keys.map(|[kind, namespace, name]| ResourceKey { kind, namespace, name }).collect())
     }
 
     /// While a folder is missing, only the web pages learn which resources are not `present`.

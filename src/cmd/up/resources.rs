@@ -1,7 +1,8 @@
 //! Applies the files of `up -f`, at the start and whenever they change.
 //!
 //! All files are one change: after a mistake in any of them, the earlier resources keep running.
-//! Without `--prune` nothing is deleted, because a file can be missing by accident.
+//! Without `--prune` nothing is deleted, because a file can be missing by accident. A probe that
+//! has left the files can still be renamed, which loses nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -10,6 +11,7 @@ use std::time::Duration;
 
 use probity_coordinator::Node;
 use probity_coordinator::config::UpConfig;
+use probity_proto::ResourceKind;
 use probity_proto::v1::{Resource, ResourceKey, WarningKind};
 use probity_rpc::v1::{AppliedChange, ApplyReply, ApplyRequest, SourceFile};
 use tokio::sync::Notify;
@@ -188,7 +190,7 @@ impl Resources {
     async fn send(&mut self, api: &mut Api, read: Reading) -> Result<ApplyReply, Fail> {
         self.handled = Some(read.hash);
         self.empty_path = read.empty_path;
-        let request = ApplyRequest {
+        let mut request = ApplyRequest {
             request_id: request_id(),
             files: read.files.inspect_err(|_| self.share_remaining())?,
             default_namespace: api.namespace.clone(),
@@ -197,16 +199,39 @@ impl Resources {
         };
         self.share_files(&request.files);
         let files = apply::parser_files(&request.files);
-        self.newer.set_files(probity_resources::parse_to_store(
-            &files,
-            &api.namespace,
-            &self.parameters,
-        ));
-        self.send_beside_newer(api, request).await.inspect_err(|fail| {
+        let parsed = probity_resources::parse_to_store(&files, &api.namespace, &self.parameters);
+        let present = Vec::from_iter(parsed.resources.iter().map(|one| {
+            let Resource { kind, namespace, name, .. } = &one.resource;
+            ResourceKey { kind: kind.clone(), namespace: namespace.clone(), name: name.clone() }
+        }));
+        self.newer.set_files(parsed);
+        let sent = match self.find_gone(api, present).await {
+            Ok(gone) => {
+                request.gone = gone;
+                self.send_beside_newer(api, request).await
+            }
+            Err(fail) => Err(fail),
+        };
+        sent.inspect_err(|fail| {
             if fail.code == exit::UNREACHABLE {
                 self.handled = None;
             }
         })
+    }
+
+    /// The probes that can have a new name in the files. With `--prune`, also the other resources
+    /// that have left the files, because they can refer to such a probe.
+    async fn find_gone(
+        &self,
+        api: &mut Api,
+        present: Vec<ResourceKey>,
+    ) -> Result<Vec<ResourceKey>, Fail> {
+        if self.is_partial || self.empty_path.is_some() {
+            return Ok(Vec::new());
+        }
+        let mut gone = self.list.gone(api, present).await?;
+        gone.retain(|key| self.prunes || key.kind == ResourceKind::Probe);
+        Ok(gone)
     }
 
     /// Applies the files, and says which changes of others that keeps or overwrites.

@@ -36,7 +36,7 @@ const EDITS: [(&str, &str, i32, &str); 13] = [
     ("interval: 30s", "http: {auth: {bearer: {secretRef: typo}}}", 1, "unknown secret typo"),
     ("name: shop,", "name: other, namespace: default,", 1, "is default, not staging"),
     ("1m}", "2m}", 0, "pager, after 2 min 3"),
-    ("name: shop,", "name: store,", 0, "anew for store (was shop)"),
+    ("name: shop,", "name: store,", 0, "open pages: store (was shop)"),
     ("interval: 30s", "http: {expect: {title: Shop}}", 0, "drill --quick shop"),
     (
         "interval: 30s",

@@ -52,7 +52,7 @@ fn mistake_in_a_file_changes_nothing_and_does_not_stop_a_server() {
     server.wait_for_line("could not apply the files");
     good_runs(&up.admin(), "web");
     up.write("resources/a.yaml", &up.probe("new"));
-    server.wait_for_line("probe/new created");
+    server.wait_for_line("probe/new renamed");
     up.admin().wait_json("the end of the warning", &["status"], |status| !warns(status));
 }
 

@@ -154,8 +154,7 @@ fields! {
 fields! {
     struct ProbeMetadataFields {
         usual: MetadataFields = inline(as_written::<MetadataFields>),
-        /// A display name, in any Unicode characters. Unlike name, it can change without losing the
-        /// history.
+        /// A display name, in any Unicode characters.
         _display_name: String = text_like("Acme Shop").then(|text, at, errors| {
             let max = names::DISPLAY_NAME_CHARS_MAX;
             if text.chars().count() > max || text.contains(char::is_control) {

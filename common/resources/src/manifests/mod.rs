@@ -17,6 +17,7 @@ use serde_json::{Value as Json, json};
 
 use crate::docs::structural_schema;
 use crate::errors::ValidationErrors;
+use crate::former_name;
 use crate::made_nodes::{node_at, value_at, with_value};
 use crate::read::At;
 
@@ -79,6 +80,9 @@ impl Manifests {
     /// Reports the fields that reach beyond a namespace that is not trusted.
     pub(crate) fn confine(&self, resource: &Resource, tree: &Node, errors: &mut ValidationErrors) {
         let Resource { namespace, spec: Some(spec), .. } = resource else { return };
+        if let Some((message, hint)) = former_name::foreign_in_kubernetes(resource) {
+            errors.add(former_name::PATH, tree.place_of(former_name::PATH), message, hint);
+        }
         if self.trusted.contains(namespace) {
             return;
         }

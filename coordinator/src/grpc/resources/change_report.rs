@@ -61,9 +61,9 @@ pub(crate) fn placed(
 pub(crate) struct Replaced {
     /// The document. It is empty if the resource does not exist yet.
     pub(crate) document: String,
-    /// Whether a maintenance gets another window. It can do so with the same document, because a
-    /// window without a start begins when it is applied.
-    window_moves: bool,
+    /// Whether the resource changes even with the same document. It can move to another namespace,
+    /// and a window without a start begins when its maintenance is applied.
+    moves: bool,
 }
 
 impl Replaced {
@@ -73,7 +73,7 @@ impl Replaced {
     /// others wait for.
     pub(crate) fn add_diff(self, change: &mut AppliedChange, new: &Resource) {
         let old = probity_resources::current_form(self.document, &new.document_json);
-        if !self.window_moves && old == new.document_json {
+        if !self.moves && old == new.document_json {
             change.action = "unchanged".to_owned();
         } else {
             change.diff = api::diff(&key_of(new), &old, &new.document_json);
@@ -105,9 +105,26 @@ pub(crate) fn would_change(state: &State, new: &Resource) -> (AppliedChange, Opt
     };
     let replaced = |old: &Resource| Replaced {
         document: old.document_json.clone(),
-        window_moves: matches!(new.spec, Some(Spec::Maintenance(_))) && old.spec != new.spec,
+        moves: matches!(new.spec, Some(Spec::Maintenance(_))) && old.spec != new.spec,
     };
     (change, (action != "unchanged").then(|| old.map(replaced).unwrap_or_default()))
+}
+
+/// Like [`would_change`], for a resource that takes over `former`.
+pub(crate) fn would_rename(
+    state: &State,
+    new: &Resource,
+    former: &ResourceKey,
+) -> (AppliedChange, Option<Replaced>) {
+    let old = state.resources.get(&resource_key(&former.kind, &former.namespace, &former.name));
+    let change = AppliedChange {
+        key: Some(key_of(new)),
+        action: "renamed".to_owned(),
+        generation: old.map_or(1, |old| old.generation + 1),
+        diff: String::new(),
+    };
+    let document = old.map(|old| old.document_json.clone()).unwrap_or_default();
+    (change, Some(Replaced { document, moves: true }))
 }
 
 /// The note that `apply` prints for an SLO: how long a full outage takes to fire an alert of each

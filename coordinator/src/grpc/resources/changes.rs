@@ -250,7 +250,7 @@ fn parse_request(asked: &mut ApplyRequest, admitted: &Admitted) -> Result<Parsed
     crate::calendar::receivers::check_time_zones(&mut parsed);
     let mut namespaces: BTreeSet<&str> =
         parsed.resources.iter().map(|p| p.resource.namespace.as_str()).collect();
-    namespaces.extend(asked.removed.iter().map(|key| key.namespace.as_str()));
+    namespaces.extend(asked.removed.iter().chain(&asked.gone).map(|key| key.namespace.as_str()));
     if asked.prune {
         namespaces.insert(&asked.default_namespace);
     }

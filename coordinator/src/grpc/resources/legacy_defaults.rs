@@ -4,13 +4,15 @@
 //! it back for the stored ones, before the change is drafted. So the core needs no rule for it.
 
 use probity_coordinator_node::{Node, ProposeError};
+use probity_core::renames::table_key;
 use probity_core::{Key, Record, State};
-use probity_resources::{ParsedResource, StrictDefault};
+use probity_resources::{ParsedResource, StrictDefault, former_name};
 
-/// A resource of a change: its index, its key, and the default that the parser has added.
-type Candidate = (usize, Key, StrictDefault);
+/// A resource of a change: its index, its key, the key of its declared former name, and the default
+/// that the parser has added.
+type Candidate = (usize, Key, Option<Key>, StrictDefault);
 
-/// Removes each added default that the stored probe of the same name lacks.
+/// Removes each added default that the stored probe of the same or the former name lacks.
 pub(super) async fn keep(
     node: &Node,
     resources: &mut [ParsedResource],
@@ -26,15 +28,19 @@ pub(super) async fn keep(
 }
 
 fn find_candidates(resources: &[ParsedResource]) -> Vec<Candidate> {
-    let all = resources.iter().enumerate();
-    all.filter_map(|(i, one)| one.strict_default().map(|added| (i, one.resource.key(), added)))
-        .collect()
+    let candidate = |(i, one): (usize, &ParsedResource)| {
+        let added = one.strict_default()?;
+        let former = former_name::of(&one.resource).as_ref().map(table_key);
+        Some((i, one.resource.key(), former, added))
+    };
+    resources.iter().enumerate().filter_map(candidate).collect()
 }
 
 /// The indexes of the candidates that are stored without their default.
 fn find_legacy(state: &State, mut candidates: Vec<Candidate>) -> Vec<usize> {
-    candidates.retain(|(_, key, added)| {
-        state.resources.get(key).and_then(StrictDefault::lacked_by) == Some(*added)
+    candidates.retain(|(_, key, former, added)| {
+        let stored = state.resources.get(key).or_else(|| state.resources.get(former.as_ref()?));
+        stored.and_then(StrictDefault::lacked_by) == Some(*added)
     });
     candidates.into_iter().map(|(index, ..)| index).collect()
 }

@@ -10,6 +10,7 @@ mod legacy_defaults;
 mod owned_slos;
 pub(crate) mod paging_review;
 mod placements;
+mod renames;
 mod review;
 mod takeover;
 mod unusable_targets;

@@ -35,6 +35,7 @@ const PARSERS: Parsers = Parsers { has_page_within, windows_in };
 pub(crate) struct Edit {
     pub(crate) puts: Vec<Resource>,
     pub(crate) deletes: Vec<ResourceKey>,
+    pub(crate) renames: Vec<Rename>,
     /// Where each of `puts` is written, if it comes from a file.
     pub(crate) sources: Vec<ParsedResource>,
     /// The secrets with the grants that `puts` would add. `None`: they add none.
@@ -47,7 +48,7 @@ impl OperatorService {
         &self,
         caller: &str,
         namespace: &str,
-        Edit { puts, deletes, sources, secrets }: Edit,
+        Edit { puts, deletes, renames, sources, secrets }: Edit,
         accepted: Vec<String>,
     ) -> Result<String, Status> {
         let places: Vec<_> = puts.iter().map(key_of).zip(sources).collect();
@@ -57,7 +58,8 @@ impl OperatorService {
         let compare = async {
             let forbidden;
             (forbidden, notes) = self.find_forbidden(&endpoints.secrets, &puts).await;
-            let sides = self.prepare(caller, &endpoints, puts, deletes, forbidden).await?;
+            let sides =
+                self.prepare(caller, &endpoints, puts, deletes, &renames, forbidden).await?;
             self.compare(caller, sides).await
         };
         let mut review = match tokio::time::timeout(REVIEW_TIME_MAX, compare).await {
@@ -87,10 +89,12 @@ impl OperatorService {
         endpoints: &Endpoints,
         puts: Vec<Resource>,
         deletes: Vec<ResourceKey>,
+        renames: &[Rename],
         forbidden: Vec<SecretUse>,
     ) -> Result<Box<Comparison>, Status> {
         let node = &self.node;
         let mut sides = node.query(|state, _| Box::new(Comparison::new(state, PARSERS))).await?;
+        sides.set_renames(renames);
         for Resource { namespace, name, spec, .. } in &puts {
             if let Some(Spec::Receiver(ReceiverSpec { receiver: Some(receiver), .. })) = spec
                 && let Err(error) = endpoints.check(namespace, receiver).await

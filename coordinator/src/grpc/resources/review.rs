@@ -6,6 +6,8 @@
 //! slice. If other changes are committed between the review and the commit, the state machine
 //! checks the command again when it applies it.
 
+mod reply;
+
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
@@ -14,11 +16,9 @@ use probity_coordinator_node::ProposeError;
 use probity_core::admission::{self, AdmissionProblem, Change};
 use probity_core::alerting::Unnotified;
 use probity_core::alerting::reach::{self, Answers};
-use probity_core::notes::{self, Note};
+use probity_core::notes::Note;
 use probity_core::slo::losses;
-use probity_core::{
-    Key, Record, State, bounds, capacity, placement, requests, resource_key, runner_notes,
-};
+use probity_core::{Key, State, bounds, capacity, placement, requests, resource_key, runner_notes};
 use probity_proto::ResourceKind;
 use probity_proto::v1::command::Op;
 use probity_proto::v1::resource::Spec;
@@ -30,17 +30,16 @@ use probity_rpc::access::Caller;
 use probity_rpc::v1::*;
 
 use super::change_report::{
-    Replaced, key_of, maintenance_note, placed, silent_notes, slo_note, stored_window,
-    to_applied_change, would_change,
+    Replaced, key_of, maintenance_note, silent_notes, slo_note, stored_window, to_applied_change,
+    would_change, would_rename,
 };
 use super::file_problems::problems_of_file;
-use super::paging_review::Edit;
 use super::placements::placements;
+use super::renames::Renames;
 use super::unusable_targets::UnusableTargets;
 use super::{discovery_rights, fault_rights, owned_slos};
 use crate::auth::Admitted;
 use crate::calendar::maintenance;
-use crate::drafts::parse::problem_message;
 use crate::secret_uses::prospect;
 
 /// The next step of a review.
@@ -51,6 +50,8 @@ enum Stage {
     Request,
     /// Find the resources to prune.
     Prune,
+    /// Find the new resources that take over the records of others.
+    Renames,
     /// Check each resource that the change creates or updates (a "put").
     Puts,
     /// Check whether there are probers that can run the probes.
@@ -60,9 +61,6 @@ enum Stage {
     Stays,
     Over,
 }
-
-/// The most lines of notes in a reply, after equal ones were folded.
-const LINES_MAX: usize = 1_000;
 
 /// Selects the resources to prune by namespace and labels. A selected resource is deleted unless
 /// one of the applied files contains it.
@@ -90,6 +88,7 @@ pub(crate) struct Review {
     pub(crate) file_warnings: Vec<Problem>,
     unusable: UnusableTargets,
     change: Change<'static>,
+    renames: Renames,
     /// The command to propose. So far it contains only the resources to create or update. The
     /// resources to delete are added when the review ends.
     draft: Draft,
@@ -165,6 +164,7 @@ impl Review {
             placements: puts.iter().enumerate().flat_map(placements).collect(),
             deletes: deletes.len(),
             change: Change::new(puts, deletes),
+            renames: Renames::default(),
             draft,
             part: Stage::Request,
             after: Key::default(),
@@ -207,7 +207,9 @@ impl Review {
         let mut file_problems = parsed.problems;
         parsed.resources.iter().for_each(|p| problems_of_file(p, &mut file_problems));
         let unusable = UnusableTargets::of(&parsed.resources);
-        let puts = parsed.resources.iter_mut().map(|p| std::mem::take(&mut p.resource)).collect();
+        let puts = parsed.resources.iter_mut().map(|p| std::mem::take(&mut p.resource));
+        let puts = Vec::from_iter(puts);
+        let renames = Renames::new(&puts, asked.gone);
         Ok(Box::new(Review {
             dry_run: asked.dry_run,
             diff: asked.diff,
@@ -216,6 +218,7 @@ impl Review {
             file_problems,
             file_warnings: parsed.warnings,
             unusable,
+            renames,
             windows,
             sources: parsed.resources,
             ..Review::new(admitted, &asked.request_id, false, puts, asked.removed)?
@@ -252,6 +255,7 @@ impl Review {
         self.silent.clear();
         self.losses.clear();
         self.unusable.start_again();
+        self.renames.start_again();
         self.unnotified = Unnotified::default();
     }
 
@@ -280,6 +284,10 @@ impl Review {
             self.part = self.read_stage(state, turn)?;
             (self.after, self.next) = (Key::default(), 0);
         }
+        if self.renames.spare_gone(&self.found) {
+            self.start_again();
+            return None;
+        }
         let refused = !self.found.is_empty() || !self.file_problems.is_empty();
         // If the pieces read different revisions, a problem may not be real. A review without
         // problems needs no such check, because the state machine checks the command again.
@@ -293,7 +301,7 @@ impl Review {
     fn read_stage(&mut self, state: &State, turn: &mut TimeSlice) -> Option<Stage> {
         match self.part {
             Stage::Request | Stage::Prune => {
-                let Some(prune) = &self.prune else { return Some(Stage::Puts) };
+                let Some(prune) = &self.prune else { return Some(Stage::Renames) };
                 let mut after = std::mem::take(&mut self.after);
                 let change = &mut self.change;
                 let over = api::walk(&state.resources, &mut after, turn, |r| {
@@ -303,7 +311,11 @@ impl Review {
                     }
                 });
                 self.after = after;
-                over.then_some(Stage::Puts)
+                over.then_some(Stage::Renames)
+            }
+            Stage::Renames => {
+                let Review { renames, caller, change, found, .. } = self;
+                renames.search(state, caller, change, found, turn).then_some(Stage::Puts)
             }
             Stage::Puts => self.read_puts(state, turn),
             Stage::Placements => {
@@ -351,7 +363,10 @@ impl Review {
             if let Some(note) = note.or_else(|| slo_note(state, &self.change, new)) {
                 self.notes.insert(self.next, note);
             }
-            self.losses.extend(losses::notes(state, &self.change, new));
+            let former = self.renames.former(new);
+            let stored_as =
+                former.map_or([&*new.namespace, &*new.name], |old| [&*old.namespace, &*old.name]);
+            self.losses.extend(losses::notes_since(state, &self.change, new, stored_as));
             if !self.reviews_pages {
                 self.unnotified.add(state, &self.change, new);
             }
@@ -370,7 +385,10 @@ impl Review {
             }
             // Without a dry run, the changes come from the result of the committed command.
             if self.dry_run {
-                let (change, old) = would_change(state, new);
+                let (change, old) = match former {
+                    Some(former) => would_rename(state, new, former),
+                    None => would_change(state, new),
+                };
                 let old = old.filter(|_| self.diff);
                 turn.copied(old.as_ref().map_or(0, |old| old.document.len()));
                 self.changes.push(change);
@@ -416,6 +434,7 @@ impl Review {
         let op = ApplyResources {
             base_revision: self.revision,
             delete: self.change.deletes.clone(),
+            renames: self.renames.list(),
             grants_nothing: prospect::grants_nothing(state, &self.caller),
             ..ApplyResources::default()
         };
@@ -444,55 +463,6 @@ impl Review {
     pub(crate) fn applied(&mut self, changes: Vec<ResourceChange>) {
         self.applied = true;
         self.changes = changes.into_iter().map(to_applied_change).collect();
-    }
-
-    /// The change whose pages are to be reviewed.
-    pub(crate) fn edit(&self) -> Option<Edit> {
-        if !self.reviews_pages || !self.found.is_empty() || !self.file_problems.is_empty() {
-            return None;
-        }
-        let all = self.change.puts.iter().zip(&self.sources).zip(&self.changes);
-        let changed = all.filter(|(_, change)| change.action != "unchanged");
-        let (puts, sources) = changed.map(|((new, at), _)| (new.clone(), at.clone())).unzip();
-        Some(Edit { puts, deletes: self.change.deletes.clone(), sources, secrets: None })
-    }
-
-    /// Builds the reply. This can take long, so do not call it on a thread that others wait for.
-    pub(crate) fn reply(self) -> ApplyReply {
-        let losses = notes::fold(&self.losses);
-        let others = Vec::from_iter(self.notes.into_values().chain(self.silent));
-        let mut notes = [losses.clone(), notes::fold(&others)].concat();
-        if notes.len() > LINES_MAX {
-            let left = notes.drain(LINES_MAX..).count();
-            notes.push(format!("and {left} more notes"));
-        }
-        notes.extend(self.unnotified.note());
-        let warnings = self.file_warnings.iter().chain(self.unusable.warnings());
-        notes.extend(Problem::fold_warnings(warnings));
-        if self.applied {
-            return ApplyReply { changes: self.changes, notes, ..ApplyReply::default() };
-        }
-        let mut problems: Vec<_> = self.file_problems.iter().map(problem_message).collect();
-        let places: BTreeMap<Key, &ParsedResource> =
-            self.change.puts.iter().map(Record::key).zip(&self.sources).collect();
-        problems.extend(self.found.into_iter().map(|found| placed(found, &places)));
-        let mut changes = self.changes;
-        if !problems.is_empty() {
-            changes.clear();
-        }
-        for ((change, new), old) in changes.iter_mut().zip(self.change.puts.iter()).zip(self.old) {
-            if let Some(old) = old {
-                old.add_diff(change, new);
-            }
-        }
-        if problems.is_empty() {
-            changes.extend(self.change.deletes.into_iter().map(|key| AppliedChange {
-                key: Some(key),
-                action: "deleted".to_owned(),
-                ..AppliedChange::default()
-            }));
-        }
-        ApplyReply { changes, problems, notes, losses, ..ApplyReply::default() }
     }
 }
 

@@ -112,7 +112,7 @@ pub struct ChangedResource {
     pub namespace: String,
     /// The name.
     pub name: String,
-    /// `created`, `configured`, `unchanged` or `deleted`.
+    /// `created`, `configured`, `renamed`, `unchanged` or `deleted`.
     pub action: String,
     /// The generation of the resource.
     pub generation: u64,

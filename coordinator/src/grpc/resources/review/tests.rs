@@ -255,3 +255,91 @@ fn policy_that_never_alerts_applies_only_if_it_is_stored() {
     assert_eq!(problems(&stored, policy), "[]");
     assert!(problems(&stored, slo).contains("never alerts"));
 }
+
+/// A probe with its SLO. `metadata` begins with its name.
+fn probe_at(metadata: &str, path: &str) -> String {
+    format!(
+        "---\napiVersion: probity/v1\nkind: Probe\nmetadata: {{name: {metadata}}}\n\
+         spec: {{target: 'http://a.test/{path}', slo: 99%}}\n"
+    )
+}
+
+fn formerly(name: &str, former: &str) -> String {
+    probe_at(&format!("{name}, annotations: {{probity/formerly: {former}}}"), "other")
+}
+
+/// The changes of the probes and SLOs in a dry run, or else its problems.
+fn try_out(stored: &str, text: &str, asked: ApplyRequest, grant: &str) -> Vec<String> {
+    let mut state = State::new();
+    state.meta_mut().version = probity_core::COMMAND_VERSION;
+    for one in parsed(stored).resources {
+        state.put_resource(one.resource);
+    }
+    let mut admitted = Admitted::local();
+    admitted.caller.grants = vec![probity_rpc::access::Grant::parse(grant).expect("a grant")];
+    let asked = ApplyRequest { dry_run: true, default_namespace: "default".to_owned(), ..asked };
+    let begun = Review::of_apply(parsed(text), asked, &admitted).expect("it has its bounds");
+    let reply = review(&state, begun).2;
+    let changes = reply
+        .changes
+        .into_iter()
+        .map(|change| format!("{} {}", change.key.unwrap_or_default().name, change.action));
+    changes.chain(reply.problems.into_iter().map(|problem| problem.message)).collect()
+}
+
+#[test]
+fn pruned_probe_is_renamed_only_if_one_new_probe_has_its_requests() {
+    let shop = probe_at("shop", "");
+    let store = probe_at("store", "");
+    for (stored, text, first) in [
+        (shop.clone(), store.clone(), "store renamed"),
+        (shop.clone(), probe_at("store", "other"), "store created"),
+        (shop.clone(), store.clone() + &probe_at("twin", ""), "store created"),
+        (shop.clone() + &probe_at("twin", ""), store.clone(), "store created"),
+    ] {
+        let asked = ApplyRequest { prune: true, ..ApplyRequest::default() };
+
+        let changes = try_out(&stored, &text, asked, "admin");
+
+        assert_eq!(changes[0], first, "{stored}{text}");
+    }
+}
+
+#[test]
+fn annotation_renames_once_and_needs_rights_in_both_namespaces() {
+    let shop = probe_at("shop", "");
+    let bank = probe_at("shop, namespace: bank", "");
+    let store = formerly("store", "shop");
+    let moved = formerly("store", "bank/shop");
+    for (stored, text, grant, expected) in [
+        (shop.clone(), store.clone(), "operator:default", "store-availability renamed"),
+        (bank.clone(), moved.clone(), "admin", "store renamed"),
+        (bank.clone(), moved.clone(), "operator:default", "may not change namespace \"bank\""),
+        (shop.clone(), moved.clone(), "operator:default", "may not change namespace \"bank\""),
+        (bank.clone() + &moved, moved.clone(), "operator:default", "store unchanged"),
+        (shop.clone(), formerly("store", "typo"), "admin", "store created"),
+        (shop.clone(), store.clone() + &shop, "admin", "in the applied files too"),
+        (shop.clone(), store.clone() + &formerly("twin", "shop"), "admin", "also takes over"),
+        (shop.clone() + &probe_at("store", ""), store.clone(), "admin", "exists already"),
+    ] {
+        let lines = try_out(&stored, &text, ApplyRequest::default(), grant);
+
+        assert!(lines.iter().any(|line| line.contains(expected)), "{expected}: {lines:?}");
+        assert!(lines.iter().all(|line| !line.ends_with("deleted")), "{expected}: {lines:?}");
+    }
+}
+
+#[test]
+fn probe_that_has_left_the_files_stays_while_another_refers_to_it() {
+    let shop = probe_at("shop", "");
+    let dependent = probe_at("cart", "cart").replace("slo:", "dependsOn: [shop], slo:");
+    for (stored, first) in [(shop.clone(), "store renamed"), (shop + &dependent, "store created")] {
+        let key =
+            ResourceKey { kind: "Probe".into(), namespace: "default".into(), name: "shop".into() };
+        let asked = ApplyRequest { gone: vec![key], ..ApplyRequest::default() };
+
+        let changes = try_out(&stored, &probe_at("store", ""), asked, "admin");
+
+        assert_eq!((changes[0].as_str(), changes.len()), (first, 2), "{changes:?}");
+    }
+}
