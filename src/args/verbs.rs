@@ -71,7 +71,7 @@ pub(crate) struct DeleteArgs {
     /// Delete the resources in this file or directory; use `-` for standard input; repeatable
     #[arg(short, long, value_name = "PATH", conflicts_with_all = ["kind", "names"])]
     pub(crate) file: Vec<PathBuf>,
-    /// Also delete an SLO's error budget history now; by default it is kept for one SLO window
+    /// Also delete an SLO's error budget history; by default it stays in the reports
     #[arg(long)]
     pub(crate) purge: bool,
     /// Also remove the resources from the files of the `up` in this directory

@@ -64,14 +64,14 @@ fn outages(report: &UptimeReport, first_column: usize) -> Table {
     let mut table = Table::new(&header[first_column..end]);
     for (probe, outage) in report.outages() {
         let cells = [
-            cell(&probe.namespace),
-            cell(&probe.name),
+            cell(&probe.metadata.namespace),
+            cell(&probe.metadata.name),
             report.local_time(outage.start),
             if outage.is_ongoing { "ongoing".to_owned() } else { report.local_time(outage.end) },
             duration(outage.own_down_seconds()),
-            cell(outage.remark()),
+            cell(probe.remark_of(outage)),
             cell(&outage.target),
-            cell(probe.shown_name()),
+            cell(probe.metadata.shown_name()),
         ];
         table.row(cells.into_iter().take(end).skip(first_column));
     }

@@ -34,9 +34,9 @@ const WIDE: [Column; 5] = [
     ("BAD", |_, p| optional(&p.amounts.as_ref().map(|a| amount(&p.unit, a.bad)))),
     ("EXCLUDED", |_, p| optional(&p.amounts.as_ref().map(|a| amount(&p.unit, a.excluded)))),
 ];
-const NOTE: Column = ("NOTE", |_, p| cell(p.remarks()));
+const NOTE: Column = ("NOTE", |o, p| cell(o.status.remarks_of(p)));
 
-const CSV_COLUMNS: [Column; 17] = [
+const CSV_COLUMNS: [Column; 18] = [
     ("namespace", |o, _| text(&o.metadata.namespace)),
     ("slo", |o, _| text(&o.metadata.name)),
     ("objective", |o, _| text(o.status.objective.as_deref().unwrap_or_default())),
@@ -54,6 +54,7 @@ const CSV_COLUMNS: [Column; 17] = [
     ("good", |_, p| p.amounts.as_ref().map(|a| a.good.to_string()).unwrap_or_default()),
     ("bad", |_, p| p.amounts.as_ref().map(|a| a.bad.to_string()).unwrap_or_default()),
     ("excluded", |_, p| p.amounts.as_ref().map(|a| a.excluded.to_string()).unwrap_or_default()),
+    ("deleted_at", |o, _| o.status.deleted_at.map(|at| format!("{at:.0}")).unwrap_or_default()),
 ];
 
 pub(super) fn show(value: &Value, output: Output, has_namespaces: bool) -> Outcome {

@@ -18,6 +18,7 @@ mod other_users;
 mod own_network;
 mod panics;
 mod proxies;
+mod renames;
 mod revocation;
 mod second_try;
 mod secret_routes;

@@ -1,4 +1,5 @@
-//! Says for each period of an SLO whether it met the objective of its time.
+//! Says for each period of an SLO whether it met the objective of its time. A deleted objective
+//! keeps the periods in which it has data.
 
 use jiff::ToSpan;
 use jiff::civil::Date;
@@ -8,9 +9,10 @@ use probity_api::{
 use probity_coordinator_node::dates;
 use probity_coordinator_node::{Live, ProposeError};
 use probity_core::slo::periods::{self, Report};
-use probity_core::{Key, Record, State, resource_key};
-use probity_proto::v1::SloSpec;
-use probity_proto::{ResourceKind, key};
+use probity_core::slo::slo_name;
+use probity_core::{Key, Record, State, path_key, shown_name};
+use probity_proto::key;
+use probity_proto::v1::{CountUnit, LedgerRecord, PeriodTotals};
 
 use super::status;
 use crate::fleet::as_of::as_of;
@@ -49,19 +51,8 @@ pub(crate) async fn list(
     if let Some(refused) = asked.namespace.as_ref().and_then(|of| scope.must_see(of).err()) {
         return Ok(Err(refused));
     }
-    let kind = ResourceKind::Slo.name();
-    let prefix = match &asked.namespace {
-        Some(namespace) => key::prefix(&[kind, namespace]),
-        None => key::prefix(&[kind]),
-    };
-    let (namespace, name) = match &asked.from {
-        Some(from) => from.split_once('/').unwrap_or((from, "")),
-        None => ("", ""),
-    };
-    let after = match asked.from {
-        Some(_) => resource_key(kind, namespace, name).max(Key::from(prefix.as_str())),
-        None => Key::from(prefix.as_str()),
-    };
+    let prefix = asked.namespace.as_ref().map(|of| key::prefix(&[of])).unwrap_or_default();
+    let after = Key::from(asked.from.as_deref().unwrap_or_default().max(prefix.as_str()));
     let (scope, answer) = (scope.clone(), Answer::default());
     let read = Read { asked, scope, prefix, after, periods: 0, is_found: false, answer };
     let Read { asked, is_found, answer, .. } = run(node, read).await?;
@@ -84,14 +75,56 @@ struct Read {
 impl Read {
     fn add(&mut self, state: &State, namespace: &str, name: &str) {
         for (resource, spec) in status::objectives(state, namespace, name) {
-            self.is_found = true;
-            let found = of(state, namespace, &resource.name, spec, self.asked.month);
-            self.periods += found.status.periods.len();
-            if !found.status.periods.is_empty() {
-                self.answer.body.items.push(found);
-            }
+            let periods =
+                self.results(state, namespace, &resource.name, |_| !spec.parts.is_empty());
+            let found = Compliance { objective: text(&spec.objective), periods, deleted_at: None };
+            self.push(status::object(namespace, &resource.name, found));
         }
     }
+
+    fn add_deleted(&mut self, state: &State, ledger: &LedgerRecord) {
+        let mut periods = self.results(state, &ledger.namespace, &ledger.slo, is_of_composite);
+        periods.retain(|period| period.result != ComplianceResult::NoData);
+        let deleted_at = Some(dates::timestamp(ledger.deleted_at_us));
+        let found = Compliance { objective: None, periods, deleted_at };
+        self.push(status::object(&ledger.namespace, shown_name(&ledger.slo), found));
+    }
+
+    fn push(&mut self, found: Object<Compliance>) {
+        self.is_found = true;
+        self.periods += found.status.periods.len();
+        if !found.status.periods.is_empty() {
+            self.answer.body.items.push(found);
+        }
+    }
+
+    fn results(
+        &self,
+        state: &State,
+        namespace: &str,
+        name: &str,
+        is_composite: impl Fn(&PeriodTotals) -> bool,
+    ) -> Vec<PeriodResult> {
+        let zone = status::zone_of_ledger(state, namespace, name);
+        let is_wanted = |report: &Report| {
+            let [first, last] = [report.start_us, report.end_us - 1]
+                .map(|us| zone.to_datetime(dates::of_ledger(us)).date());
+            let month = self.asked.month;
+            month.is_none_or(|month| last >= month && first < month.saturating_add(1.month()))
+        };
+        let reports = periods::report(state, namespace, name).into_iter().filter(is_wanted);
+        let periods = reports.map(|report| {
+            let period = status::period_in(&zone, report.start_us, report.end_us);
+            PeriodResult { period, ..result(&report, is_composite(&report.totals), state.now()) }
+        });
+        periods.collect()
+    }
+}
+
+/// Only a composite covers a time without any count.
+fn is_of_composite(totals: &PeriodTotals) -> bool {
+    let counts = [totals.good, totals.bad, totals.excluded_good, totals.excluded_bad];
+    totals.unit() == CountUnit::Time && totals.covered_us > 0 && counts == [0; 4]
 }
 
 impl IncrementalRead for Read {
@@ -103,18 +136,28 @@ impl IncrementalRead for Read {
             (self.asked.namespace.clone(), self.asked.name.clone())
         {
             self.add(state, &namespace, &name);
+            for ledger in state.ledgers.prefix(&path_key([&namespace, &name])) {
+                let shown = shown_name(&ledger.slo);
+                if ledger.deleted_at_us != 0 && (shown == name || slo_name(shown) == name) {
+                    self.add_deleted(state, ledger);
+                }
+            }
             return true;
         }
         let after = self.after.clone();
-        for slo in state.resources.after(&after) {
-            if !slo.key().starts_with(&self.prefix) {
+        for ledger in state.ledgers.after(&after) {
+            if !ledger.key().starts_with(&self.prefix) {
                 break;
             }
-            self.after = slo.key();
-            if self.scope.may_read(&slo.namespace) {
-                self.add(state, &slo.namespace, &slo.name);
+            self.after = ledger.key();
+            if self.scope.may_read(&ledger.namespace) {
+                if ledger.deleted_at_us != 0 {
+                    self.add_deleted(state, ledger);
+                } else if slo_name(&ledger.slo) == ledger.slo {
+                    self.add(state, &ledger.namespace, &ledger.slo);
+                }
                 if self.periods >= PERIODS_MAX {
-                    self.answer.body.next = Some(format!("{}/{}", slo.namespace, slo.name));
+                    self.answer.body.next = Some(self.after.to_string());
                     break;
                 }
             }
@@ -124,28 +167,6 @@ impl IncrementalRead for Read {
         }
         true
     }
-}
-
-fn of(
-    state: &State,
-    namespace: &str,
-    name: &str,
-    spec: &SloSpec,
-    month: Option<Date>,
-) -> Object<Compliance> {
-    let zone = status::zone_of_ledger(state, namespace, name);
-    let is_wanted = |report: &Report| {
-        let [first, last] = [report.start_us, report.end_us - 1]
-            .map(|us| zone.to_datetime(dates::of_ledger(us)).date());
-        month.is_none_or(|month| last >= month && first < month.saturating_add(1.month()))
-    };
-    let reports = periods::report(state, namespace, name).into_iter().filter(is_wanted);
-    let periods = reports.map(|report| {
-        let period = status::period_in(&zone, report.start_us, report.end_us);
-        PeriodResult { period, ..result(&report, !spec.parts.is_empty(), state.now()) }
-    });
-    let compliance = Compliance { objective: text(&spec.objective), periods: periods.collect() };
-    status::object(namespace, name, compliance)
 }
 
 fn result(report: &Report, is_composite: bool, now_us: i64) -> PeriodResult {

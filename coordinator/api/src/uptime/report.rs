@@ -1,4 +1,5 @@
-//! Reads the uptime and the outages of all probes in one month, from their history.
+//! Reads the uptime and the outages of all probes in one month, from their history. A deleted
+//! probe is in the reports of the months in which it has results.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -9,16 +10,16 @@ use jiff::{Timestamp, ToSpan};
 use probity_api::{Answer, History, Metadata, ProbeUptime, UptimeReport};
 use probity_coordinator_node::{Live, ProposeError, dates};
 use probity_core::history::{Tier, pruned_until_us};
-use probity_core::{Record, State, checks, resource_key};
+use probity_core::{Key, Record, State, checks, path_key, shown_name};
 use probity_proto::ResourceKind;
 use probity_proto::times::HOUR_US;
-use probity_proto::v1::Resource;
+use probity_proto::v1::{IdentityRecord, Resource};
 use serde_json::Value;
 
 use super::history::{CHECKS_MAX, HistoryOf, Period, histories};
 use crate::fleet::as_of::as_of;
 use crate::read::error::{ViewError, bad_request};
-use crate::read::incremental::{StateReader, fold_kind};
+use crate::read::incremental::{StateReader, fold, fold_kind};
 use crate::read::owner_texts::display_name;
 use crate::read::scope::Scope;
 
@@ -40,14 +41,58 @@ pub struct UptimeQuery {
     pub from: Option<String>,
 }
 
+/// A probe of the report.
+struct Entry {
+    of: HistoryOf,
+    checks: usize,
+    /// The time whose history has been pruned.
+    pruned_us: Range<i64>,
+    display_name: Option<Value>,
+    deleted_at: Option<Timestamp>,
+}
+
+/// A log time as the history has it, after the corrections of the clocks.
+fn by_date(state: &State, at_us: i64) -> i64 {
+    let time = state.calendar();
+    time.date_us(at_us) + time.ahead_us()
+}
+
+impl Entry {
+    fn new(state: &State, namespace: &str, probe: &str, created_at_us: i64) -> Entry {
+        let pruned_until_us = pruned_until_us(state, Tier::HOURS).unwrap_or(0);
+        Entry {
+            of: HistoryOf {
+                namespace: namespace.to_owned(),
+                probe: probe.to_owned(),
+                target: None,
+            },
+            checks: checks::records_of_probe(state, namespace, probe).take(CHECKS_MAX).count(),
+            pruned_us: by_date(state, created_at_us)..by_date(state, pruned_until_us),
+            display_name: None,
+            deleted_at: None,
+        }
+    }
+
+    fn of_deleted(state: &State, deleted: &IdentityRecord) -> Entry {
+        Entry {
+            checks: CHECKS_MAX.min(deleted.targets as usize),
+            deleted_at: Some(dates::timestamp(deleted.deleted_at_us)),
+            ..Entry::new(state, &deleted.namespace, &deleted.probe, deleted.created_at_us)
+        }
+    }
+
+    /// Orders the entries, and is the `continue` value of a page that ends with this one.
+    fn key(&self) -> Key {
+        path_key([&self.of.namespace, &self.of.probe])
+    }
+}
+
 /// The probes of one page, in batches that are read together.
 #[derive(Default)]
 struct Chosen {
-    batches: Vec<Vec<HistoryOf>>,
-    /// For each probe, the time whose history has been pruned.
-    pruned_us: Vec<Range<i64>>,
-    /// For each probe, its display name.
-    display_names: Vec<Option<Value>>,
+    batches: Vec<Vec<Entry>>,
+    /// The deleted probes that have not had their turn, by their keys.
+    deleted: BTreeMap<Key, Entry>,
     /// The most checks that a probe of the last batch has.
     widest: usize,
     checks: usize,
@@ -55,30 +100,37 @@ struct Chosen {
 }
 
 impl Chosen {
-    fn add(&mut self, state: &State, probe: &Resource) {
+    fn add_present(&mut self, state: &State, probe: &Resource) {
+        if self.has_more {
+            return;
+        }
+        let mut entry = Entry::new(state, &probe.namespace, &probe.name, probe.created_at_us);
+        entry.display_name = display_name(probe);
+        let key = entry.key();
+        // The probe can have been created again since the deleted ones were read.
+        self.deleted.remove(&key);
+        while let Some(earlier) = self.deleted.first_entry().filter(|first| *first.key() < key) {
+            let earlier = earlier.remove();
+            self.add(earlier);
+        }
+        self.add(entry);
+    }
+
+    fn add(&mut self, entry: Entry) {
         if self.checks >= CHECKS_MAX {
             self.has_more = true;
             return;
         }
-        let Resource { namespace, name, .. } = probe;
-        let checks =
-            checks::records_of_probe(state, namespace, name).take(CHECKS_MAX).count().max(1);
-        let of = HistoryOf { namespace: namespace.clone(), probe: name.clone(), target: None };
-        let time = state.calendar();
-        let [from_us, until_us] =
-            [probe.created_at_us, pruned_until_us(state, Tier::HOURS).unwrap_or(0)]
-                .map(|at_us| time.date_us(at_us) + time.ahead_us());
-        self.pruned_us.push(from_us..until_us);
-        self.display_names.push(display_name(probe));
+        let checks = entry.checks.max(1);
         self.checks += checks;
         self.widest = self.widest.max(checks);
         // The probes of a batch get equal shares of the limit for checks.
         let room = BATCH_MAX.min(CHECKS_MAX / self.widest);
         match self.batches.last_mut().filter(|batch| batch.len() < room) {
-            Some(batch) => batch.push(of),
+            Some(batch) => batch.push(entry),
             None => {
                 self.widest = checks;
-                self.batches.push(vec![of]);
+                self.batches.push(vec![entry]);
             }
         }
     }
@@ -99,24 +151,27 @@ pub(crate) async fn read(
     };
     let length_us = hours_us.end - hours_us.start;
     let period = Period { length_us, until_us: Some(hours_us.end), step_us: Some(HOUR_US) };
-    let chosen = choose(node, scope.clone(), query).await?;
+    let chosen = choose(node, scope.clone(), query, hours_us.clone()).await?;
+    if chosen.has_more {
+        let last = chosen.batches.last().and_then(|batch| batch.last());
+        report.next = last.map(|entry| entry.key().to_string());
+    }
     for batch in chosen.batches {
+        let probes = Vec::from_iter(batch.iter().map(|entry| entry.of.clone()));
         let found = match length_us {
             ..=0 => vec![History::default(); batch.len()],
-            _ => histories(node, batch.clone(), period).await?,
+            _ => histories(node, probes, period).await?,
         };
-        let items = batch.into_iter().zip(found).map(|(of, history)| item(of, history, length_us));
-        report.items.extend(items);
-    }
-    for (probe, pruned_us) in report.items.iter_mut().zip(chosen.pruned_us) {
-        probe.is_pruned = pruned_us.start.max(hours_us.start) < pruned_us.end.min(hours_us.end);
-    }
-    for (probe, name) in report.items.iter_mut().zip(chosen.display_names) {
-        probe.metadata.display_name = name;
-    }
-    if chosen.has_more {
-        let last = report.items.last().map(|probe| &probe.metadata);
-        report.next = last.map(|probe| format!("{}/{}", probe.namespace, probe.name));
+        for (entry, history) in batch.into_iter().zip(found) {
+            let Entry { of, pruned_us, display_name, deleted_at, .. } = entry;
+            let mut probe = item(of, history, length_us);
+            probe.is_pruned = pruned_us.start.max(hours_us.start) < pruned_us.end.min(hours_us.end);
+            probe.metadata.display_name = display_name;
+            probe.deleted_at = deleted_at;
+            if deleted_at.is_none() || probe.uptime.is_some() || probe.lacks_files {
+                report.items.push(probe);
+            }
+        }
     }
     Ok(Ok(Answer { as_of, body: report }))
 }
@@ -143,24 +198,41 @@ fn begin(query: &UptimeQuery, now_us: i64) -> Result<(UptimeReport, Range<i64>),
     Ok((report, from_us..until_us.min(now_us)))
 }
 
+/// Chooses the present probes, and the deleted ones that existed in `hours_us`.
 async fn choose(
     node: &impl StateReader,
     scope: Scope,
     query: UptimeQuery,
+    hours_us: Range<i64>,
 ) -> Result<Chosen, ProposeError> {
-    let after = query.from.map(|from| {
-        let (namespace, name) = from.split_once('/').unwrap_or((&from, ""));
-        resource_key(ResourceKind::Probe.name(), namespace, name)
-    });
-    let see = move |chosen: &mut Chosen, state: &State, _: &Live<'_>, probe: &Resource| {
-        if scope.may_read(&probe.namespace)
-            && query.namespace.as_ref().is_none_or(|wanted| *wanted == probe.namespace)
-            && after.as_ref().is_none_or(|after| probe.key() > *after)
+    let UptimeQuery { namespace: wanted, from, .. } = query;
+    let is_wanted = move |namespace: &str, name: &str| {
+        scope.may_read(namespace)
+            && wanted.as_ref().is_none_or(|wanted| wanted == namespace)
+            && from.as_ref().is_none_or(|from| path_key([namespace, name]).as_str() > from.as_str())
+    };
+    let is_deleted_wanted = is_wanted.clone();
+    let see = move |chosen: &mut Chosen, state: &State, _: &Live<'_>, one: &IdentityRecord| {
+        if one.deleted_at_us != 0
+            && chosen.deleted.len() <= CHECKS_MAX
+            && by_date(state, one.created_at_us) < hours_us.end
+            && by_date(state, one.deleted_at_us) > hours_us.start
+            && is_deleted_wanted(&one.namespace, &one.probe)
         {
-            chosen.add(state, probe);
+            chosen.deleted.insert(one.key(), Entry::of_deleted(state, one));
         }
     };
-    fold_kind(node, ResourceKind::Probe, Chosen::default(), see).await
+    let chosen = fold(node, |state| &state.identities, Chosen::default(), see).await?;
+    let see = move |chosen: &mut Chosen, state: &State, _: &Live<'_>, probe: &Resource| {
+        if is_wanted(&probe.namespace, &probe.name) {
+            chosen.add_present(state, probe);
+        }
+    };
+    let mut chosen = fold_kind(node, ResourceKind::Probe, chosen, see).await?;
+    for entry in std::mem::take(&mut chosen.deleted).into_values() {
+        chosen.add(entry);
+    }
+    Ok(chosen)
 }
 
 fn item(of: HistoryOf, history: History, length_us: i64) -> ProbeUptime {
@@ -177,8 +249,9 @@ fn item(of: HistoryOf, history: History, length_us: i64) -> ProbeUptime {
     });
     outages.shrink_to_fit();
     outages.sort_by_key(|outage| outage.start);
+    let name = shown_name(&of.probe).to_owned();
     ProbeUptime {
-        metadata: Metadata { namespace: of.namespace, name: of.probe, ..Metadata::default() },
+        metadata: Metadata { namespace: of.namespace, name, ..Metadata::default() },
         uptime: total.uptime(usize::MAX),
         watched_seconds,
         covered: (watched_seconds * 1e6 / length_us.max(1) as f64).min(1.0),
@@ -188,6 +261,7 @@ fn item(of: HistoryOf, history: History, length_us: i64) -> ProbeUptime {
         targets_left_out,
         lacks_files: missing_files > 0,
         is_pruned: false,
+        deleted_at: None,
     }
 }
 

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use maud::{Html, html};
 use probity_api::{
-    Compliance, ComplianceResult, List, Metadata, PeriodResult, PeriodState, compliance_summary,
+    Compliance, ComplianceResult, List, Metadata, Object, PeriodResult, PeriodState,
+    compliance_summary,
 };
 
 use super::words::exact_percent;
@@ -17,10 +18,10 @@ const NEWEST_MAX: usize = 12;
 
 /// Builds the report. `month` and `namespace` are the filters that gave `all`, and can be empty.
 pub fn slo_report(site: &Site, all: &List<Compliance>, month: &str, namespace: &str) -> String {
-    let mut by_period: BTreeMap<&str, Vec<(&Metadata, &PeriodResult)>> = BTreeMap::new();
+    let mut by_period: BTreeMap<&str, Vec<(&Object<Compliance>, &PeriodResult)>> = BTreeMap::new();
     for objective in &all.items {
         for result in &objective.status.periods {
-            by_period.entry(&result.period.name).or_default().push((&objective.metadata, result));
+            by_period.entry(&result.period.name).or_default().push((objective, result));
         }
     }
     for rows in by_period.values_mut() {
@@ -49,17 +50,21 @@ pub fn slo_report(site: &Site, all: &List<Compliance>, month: &str, namespace: &
             section {
                 h2 { (text(name)) }
                 (table("SLO", &html! {
-                    @for (slo, result) in rows {
-                        (row(result, &html! {
-                            a href=(slo_path(slo)) data-row { (text(&slo.name)) }
-                            " " small { (text(&slo.namespace)) }
-                        }))
-                    }
+                    @for (slo, result) in rows { (row(&slo.status, result, &name_of(slo))) }
                 }))
             }
         }
     };
     document(site, &head, &main)
+}
+
+fn name_of(objective: &Object<Compliance>) -> Html {
+    let slo = &objective.metadata;
+    html! {
+        @if objective.status.deleted_at.is_some() { (text(&slo.name)) }
+        @else { a href=(slo_path(slo)) data-row { (text(&slo.name)) } }
+        " " small { (text(&slo.namespace)) }
+    }
 }
 
 /// Whether the open period of an objective is below its target.
@@ -79,7 +84,7 @@ pub(super) fn of_slo(slo: &Metadata, all: &List<Compliance>) -> Html {
             h2 { "Periods" small { "each uses the objective that applied then" } }
             (table("Period", &html! {
                 @for result in own.status.periods.iter().rev().take(NEWEST_MAX) {
-                    (row(result, &html! {
+                    (row(&own.status, result, &html! {
                         (text(&result.period.name)) " " small { (text(&result.period.time_zone)) }
                     }))
                 }
@@ -104,7 +109,7 @@ fn table(first: &str, rows: &Html) -> Html {
     }
 }
 
-fn row(result: &PeriodResult, first: &Html) -> Html {
+fn row(objective: &Compliance, result: &PeriodResult, first: &Html) -> Html {
     let state = match result.result {
         ComplianceResult::Met => Mark::Up,
         ComplianceResult::Missed if result.state == PeriodState::Open => Mark::Soon,
@@ -120,7 +125,7 @@ fn row(result: &PeriodResult, first: &Html) -> Html {
             td data-l="objective" { (target.map(exact_percent).unwrap_or_default()) }
             td data-l="achieved" { (result.achieved_ppm.map(exact_percent).unwrap_or_default()) }
             td data-l="period budget spent" { (spent.unwrap_or_default()) }
-            td { (text(&result.remarks())) }
+            td { (text(&objective.remarks_of(result))) }
         }
     }
 }

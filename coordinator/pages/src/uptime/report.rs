@@ -2,7 +2,7 @@
 
 use jiff::ToSpan;
 use maud::{Html, html};
-use probity_api::{Metadata, ProbeUptime, UptimeReport, parse_month, uptime_percent};
+use probity_api::{ProbeUptime, UptimeReport, parse_month, uptime_percent};
 
 use crate::ui::shell::{Head, Section, Site, Tone, document, probe_path};
 use crate::ui::words::{duration, text, thousands};
@@ -82,7 +82,7 @@ fn probes(report: &UptimeReport) -> Html {
 fn row(probe: &ProbeUptime) -> Html {
     html! {
         tr {
-            td { (name(&probe.metadata)) }
+            td { (name(probe)) }
             td.top { @if let Some(share) = probe.uptime { (uptime_percent(share)) "\u{a0}%" } }
             td data-l="down" { @if probe.down_seconds > 0.0 { (duration(probe.down_seconds)) } }
             td data-l="outages" { @if probe.uptime.is_some() { (probe.outage_count) } }
@@ -118,7 +118,7 @@ fn outages(report: &UptimeReport) -> Html {
                                 @else { (report.local_time(outage.end)) }
                             }
                             td.top { (duration(outage.own_down_seconds())) }
-                            td { (outage.remark()) }
+                            td { (probe.remark_of(outage)) }
                         }
                     }
                 }
@@ -130,9 +130,12 @@ fn outages(report: &UptimeReport) -> Html {
     }
 }
 
-fn name(probe: &Metadata) -> Html {
+fn name(item: &ProbeUptime) -> Html {
+    let probe = &item.metadata;
+    let name = text(probe.shown_name());
     html! {
-        a href=(probe_path(&probe.namespace, &probe.name)) data-row { (text(probe.shown_name())) }
+        @if item.deleted_at.is_some() { (name) }
+        @else { a href=(probe_path(&probe.namespace, &probe.name)) data-row { (name) } }
         " " small { (text(&probe.namespace)) }
     }
 }

@@ -72,12 +72,26 @@ words! {
 
 /// The periods of one objective.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
 pub struct Compliance {
     /// The `displayName` of the objective.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub objective: Option<String>,
     /// The periods of its calendar, or months in UTC if its window is rolling. Oldest first.
     pub periods: Vec<PeriodResult>,
+    /// When the objective was deleted. Absent if it exists.
+    #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
+    pub deleted_at: Option<Timestamp>,
+}
+
+impl Compliance {
+    /// The remarks of one of its periods, and whether the objective is deleted.
+    pub fn remarks_of(&self, period: &PeriodResult) -> String {
+        let mut all = Vec::from_iter(self.deleted_at.map(|_| "deleted".to_owned()));
+        all.push(period.remarks());
+        all.retain(|remark| !remark.is_empty());
+        all.join("; ")
+    }
 }
 
 /// Whether one period met its objective.

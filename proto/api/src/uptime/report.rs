@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::read::csv;
 use crate::read::objects::Metadata;
-use crate::read::time::Time;
+use crate::read::time::{OptionalTime, Time};
 
 /// The fraction of the watched time without downtime. `None` if nothing was watched. Each page,
 /// command and report takes its uptime from here.
@@ -151,6 +151,9 @@ pub struct ProbeUptime {
     pub lacks_files: bool,
     /// Whether the history of the month, or of its start, was removed because of its age or size.
     pub is_pruned: bool,
+    /// When the probe was deleted. Absent if it exists.
+    #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
+    pub deleted_at: Option<Timestamp>,
 }
 
 impl ProbeUptime {
@@ -159,9 +162,17 @@ impl ProbeUptime {
         self.outages.iter().map(DownPeriod::own_down_seconds).reduce(f64::max)
     }
 
-    /// Says what the numbers lack. Can be empty.
+    /// The remark of one of its outages. Can be empty.
+    pub fn remark_of(&self, outage: &DownPeriod) -> String {
+        let mut all = Vec::from_iter(self.deleted_at.map(|_| "deleted".to_owned()));
+        all.push(outage.remark());
+        all.retain(|remark| !remark.is_empty());
+        all.join("; ")
+    }
+
+    /// Says whether the probe is deleted, and what the numbers lack. Can be empty.
     pub fn remarks(&self) -> String {
-        let mut all = Vec::new();
+        let mut all = Vec::from_iter(self.deleted_at.map(|_| "deleted".to_owned()));
         if self.is_pruned {
             all.push(if self.uptime.is_none() { "pruned" } else { "partly pruned" }.to_owned());
         } else if self.uptime.is_none() {
@@ -216,10 +227,10 @@ impl UptimeReport {
     }
 
     /// The listed outages of all probes, oldest first.
-    pub fn outages(&self) -> Vec<(&Metadata, &DownPeriod)> {
+    pub fn outages(&self) -> Vec<(&ProbeUptime, &DownPeriod)> {
         let mut all = Vec::new();
         for probe in &self.items {
-            all.extend(probe.outages.iter().map(|outage| (&probe.metadata, outage)));
+            all.extend(probe.outages.iter().map(|outage| (probe, outage)));
         }
         all.sort_by_key(|(_, outage)| outage.start);
         all
@@ -264,15 +275,15 @@ impl UptimeReport {
 
     /// The lines of a CSV file with one row for each listed outage.
     pub fn outages_csv(&self) -> Vec<String> {
-        let row = |(probe, outage): (&Metadata, &DownPeriod)| {
+        let row = |(probe, outage): (&ProbeUptime, &DownPeriod)| {
             let cells = [
-                csv::name(&probe.namespace),
-                csv::name(&probe.name),
+                csv::name(&probe.metadata.namespace),
+                csv::name(&probe.metadata.name),
                 format!("{:.0}", outage.start),
                 format!("{:.0}", outage.end),
                 format!("{:.3}", outage.down_seconds),
-                csv::text(&outage.remark()),
-                csv::name(probe.shown_name()),
+                csv::text(&probe.remark_of(outage)),
+                csv::name(probe.metadata.shown_name()),
                 csv::name(&outage.target),
                 format!("{:.3}", outage.own_down_seconds()),
                 outage.is_ongoing.to_string(),
