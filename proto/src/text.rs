@@ -149,6 +149,13 @@ pub fn shell_word(word: &str) -> String {
     format!("'{}'", word.replace('\'', r"'\''"))
 }
 
+/// Counts both kinds of bad runs: `36 runs failed and 14 were slow`.
+pub fn failed_and_slow(failed: u64, slow: u64) -> String {
+    let noun = if failed == 1 { "run" } else { "runs" };
+    let verb = if slow == 1 { "was" } else { "were" };
+    format!("{failed} {noun} failed and {slow} {verb} slow")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,13 +1,17 @@
 //! Cells of the tables about alerts: the answer of each receiver, the acknowledgement of an alert,
 //! and the holds on its notifications.
 
-use probity_api::{Alert, AlertState, Delivery, Hold, Outage, Undelivered};
+use probity_api::{Alert, AlertState, Delivery, Hold, Outage, OutageState, Undelivered};
 
 use crate::render::cells::{ago, cell, date_time, duration, joined, optional, remaining};
 
-/// The length of an outage: `2m35s`, `at least 2m35s`, or `6m, on and off`.
+/// The length of an outage: `2m35s`, `at least 2m35s`, `6m, on and off`, or `ongoing`.
 pub(crate) fn outage_length(outage: &Outage) -> String {
-    outage.describe_length(&outage_span(outage))
+    match outage.has_length() {
+        true => outage.describe_length(&outage_span(outage)),
+        false if outage.state == OutageState::Failing => "ongoing".to_owned(),
+        false => "unknown".to_owned(),
+    }
 }
 
 /// The time from the start of an outage to its end, or to its latest bad run.
@@ -60,4 +64,16 @@ pub(crate) fn held_by(holds: &[Hold]) -> String {
         None => hold.what.clone(),
     };
     joined(holds.iter().map(hold), "; ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn outage_of_one_failed_run_has_no_length_yet() {
+        let outage = Outage { state: OutageState::Failing, bad_runs: 1, ..Outage::default() };
+
+        assert_eq!(outage_length(&outage), "ongoing");
+    }
 }

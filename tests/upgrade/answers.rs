@@ -64,6 +64,17 @@ fn is_same_description(old: &str, new: &str) -> bool {
     old == new || without_repeated_status(&old) == new
 }
 
+/// Whether `new` is today's wording of a title. It can add the probe of an SLO, the number of
+/// targets, and the rate of scattered errors.
+fn is_same_title(place: &str, old: &str, new: &str) -> bool {
+    if place.starts_with("incidents.") && place.ends_with("[].status.headline") {
+        return old.split("; ").next().is_some_and(|start| new.starts_with(start));
+    }
+    let Some((start, rest)) = new.split_once(": errors in ") else { return false };
+    let end = rest.split_once(" % of runs").map_or(rest, |(_, end)| end);
+    format!("{start}{end}") == old.replace(" was down", " was failing")
+}
+
 /// Today's audit log gives the expiry of a token as a time, and not in microseconds.
 fn with_expiry_as_time(text: &str) -> Option<String> {
     let (start, rest) = text.split_once(" until ")?;
@@ -116,6 +127,7 @@ pub(crate) fn differences(commit: &str, place: &str, old: &Value, new: &Value) -
             Vec::new()
         }
         (Value::String(old), Value::String(new)) if is_same_description(old, new) => Vec::new(),
+        (Value::String(old), Value::String(new)) if is_same_title(place, old, new) => Vec::new(),
         (Value::String(old), Value::String(new)) if is_same_audit_value(place, old, new) => {
             Vec::new()
         }

@@ -86,6 +86,8 @@ fn after_ack(asked: &AcknowledgeAlertRequest, incident: &Object<Incident>) -> St
 fn period(outage: &Outage) -> String {
     let (start, length) = (date_time(outage.started_at), outage_length(outage));
     match outage.state {
+        OutageState::Failing if !outage.has_length() => format!("since {start}"),
+        _ if !outage.has_length() => format!("since {start}; newer data is missing"),
         OutageState::Failing => {
             let so_far = format!("{} so far", outage_span(outage));
             format!("since {start}, {}", outage.describe_length(&so_far))
@@ -110,8 +112,7 @@ pub(crate) async fn describe(
     let mut facts = vec![format!("state: {}, severity {}", status.state, status.severity)];
     facts.extend(status.closes_at.map(|at| format!("closes: {} at the earliest", date_time(at))));
     if let Some(whole) = &status.outage {
-        let trigger = status.alerts.first().and_then(|lead| lead.status.trigger.as_ref());
-        let runs = whole.describe_runs(trigger).map(|runs| format!("; {runs}"));
+        let runs = whole.describe_runs().map(|runs| format!("; {runs}"));
         facts.push(format!("outage: {}{}", period(whole), runs.unwrap_or_default()));
     }
     facts.extend(status.probe_outages.iter().map(|(of, own)| format!("  {of}: {}", period(own))));

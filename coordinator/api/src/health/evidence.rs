@@ -2,7 +2,7 @@
 
 use probity_api as wire;
 use probity_core::alerting::HasSource;
-use probity_core::alerting::outage::{Outage, Status};
+use probity_core::alerting::outage::{Kind, Outage, Status};
 use probity_core::alerting::words::{Fact, FactKind, Words};
 use probity_proto::v1::alert_evidence::Problem;
 use probity_proto::v1::{
@@ -52,14 +52,23 @@ pub(crate) fn outage(outage: Outage) -> wire::Outage {
     };
     wire::Outage {
         state,
+        kind: match outage.kind {
+            Kind::Failed => wire::OutageKind::Failed,
+            Kind::Errors => wire::OutageKind::Errors,
+            Kind::Slow => wire::OutageKind::Slow,
+            Kind::FailedAndSlow => wire::OutageKind::FailedAndSlow,
+        },
         started_at: timestamp(outage.start_us),
         last_bad_at: timestamp(outage.last_bad_us),
         ended_at: timestamp(outage.end_us),
         recovered_at,
         seconds: seconds_u(outage.length_us()),
         relapses: outage.recurrences,
+        recurred_at: (outage.recurrences > 0).then(|| timestamp(outage.latest_start_us)),
         end_unseen: outage.has_unseen_end(),
         bad_runs: outage.bad_runs,
+        slow_runs: outage.slow_runs,
+        error_percent: outage.error_percent(),
         good_runs: outage.good_runs,
         good_runs_since: outage.good_runs_since,
     }

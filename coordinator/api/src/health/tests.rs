@@ -388,3 +388,14 @@ fn explanation_of_a_recovery_says_until_when_the_page_stays_open() {
     assert!(text.contains("12 runs failed (connect_refused)"), "{text}");
     assert!(text.contains("at the earliest"), "{text}");
 }
+
+#[test]
+fn headline_of_an_incident_counts_the_failed_targets() {
+    let mut lab = Lab::new(&["eu", "us"], &["a", "b", "c"]);
+    lab.run("....xxxxxx", "");
+
+    let all = probity_core::alerting::incidents::all(&lab.state);
+    let incident = all.values().next().expect("an incident");
+    let headline = crate::incident::incidents::listed(&lab.state, incident).status.headline;
+    assert!(headline.ends_with(" is down; the incident includes 2 more targets"), "{headline}");
+}

@@ -1,15 +1,16 @@
 //! Converts incidents to the objects of the read API. An incident can span namespaces, and a reader
 //! gets only the part that the reader may see.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use probity_api::{self as wire, Object};
 use probity_coordinator_node::ProposeError;
 use probity_core::State;
 use probity_core::alerting::failure::HasFailure;
 use probity_core::alerting::incidents::Incident;
-use probity_core::alerting::outage::{self, Status};
+use probity_core::alerting::outage::{self, Kind, Status};
 use probity_core::alerting::{news, words};
+use probity_proto::alert_source::{AlertSource, HasSource};
 use probity_proto::v1::EpisodeRecord;
 
 use super::lookup::{self, Asked};
@@ -63,7 +64,9 @@ fn object(state: &State, incident: &Incident<'_>, alerts_max: usize) -> Object<w
         (format!("{namespace}/{name}"), evidence::outage(outage))
     };
     let outage = incident.outage(state);
-    let [headline, display_headline] = headlines(state, incident, outages.keys().copied());
+    let numbers = outage.and_then(|outage| outage.kind_text()).map(|text| format!("; {text}"));
+    let [headline, display_headline] = headlines(state, incident, outages.keys().copied())
+        .map(|headline| headline + numbers.as_deref().unwrap_or_default());
     named("Incident", &lead.namespace, &incident.number().to_string()).with(wire::Incident {
         number: incident.number(),
         state: match resolved_at_us {
@@ -101,34 +104,83 @@ fn closes_at(state: &State, incident: &Incident<'_>) -> Option<jiff::Timestamp> 
     ends.into_iter().max()
 }
 
-/// The headline stands beside the length of the whole incident, so it mentions the other probes.
-/// Returns it with the names of the probes, and with their display names.
+/// The headline stands beside the length of the whole incident, so it mentions the other targets
+/// and probes. Returns it with the names of the probes, and with their display names.
 fn headlines<'a>(
     state: &State,
     incident: &Incident<'_>,
     failed: impl Iterator<Item = (&'a str, &'a str)>,
 ) -> [String; 2] {
     let speaker = speaker(state, incident);
-    let named = news::probe_of(state, speaker).map(|probe| (speaker.namespace.as_str(), probe));
-    let plain = words::of(state, speaker).headline;
-    let shown = words::of(state, &with_display_name(state, speaker)).headline;
-    let with = |headline: String, more: &str| format!("{headline}; the incident includes {more}");
-    match &failed.filter(|probe| Some(*probe) != named).collect::<Vec<_>>()[..] {
-        [] => [plain, shown],
-        [(namespace, other)] => {
-            [with(plain, other), with(shown, &shown_name(state, namespace, other))]
+    let own = news::probe_of(state, speaker).map(|probe| (speaker.namespace.as_str(), probe));
+    let others = Vec::from_iter(failed.filter(|probe| Some(*probe) != own));
+    let targets = other_targets(incident, speaker);
+    let write = |episode: &EpisodeRecord, name: &dyn Fn(&str, &str) -> String| {
+        let mut headline = words::of(state, episode).headline;
+        // An SLO's alert names its service, which can have several probes.
+        if let Some((namespace, probe)) = own
+            && matches!(episode.source(), AlertSource::Slo(_))
+            && episode.outage.is_some()
+            && words::subject(episode) != probe
+        {
+            headline += &format!(" (probe {})", name(namespace, probe));
         }
-        others => [plain, shown].map(|text| with(text, &format!("{} more probes", others.len()))),
+        let mut more = Vec::from_iter(targets.clone());
+        match others[..] {
+            [] => {}
+            [(namespace, other)] => more.push(name(namespace, other)),
+            _ => more.push(format!("{} more probes", others.len())),
+        }
+        if !more.is_empty() {
+            headline += &format!("; the incident includes {}", more.join(" and "));
+        }
+        headline
+    };
+    [
+        write(speaker, &|_, probe| probe.to_owned()),
+        write(&with_display_name(state, speaker), &|of, probe| shown_name(state, of, probe)),
+    ]
+}
+
+/// Counts the other targets of the speaker's probe that have bad runs: `119 more targets`.
+fn other_targets(incident: &Incident<'_>, speaker: &EpisodeRecord) -> Option<String> {
+    let AlertSource::Probe { probe: own, target: named } = speaker.source() else { return None };
+    let mut targets = BTreeSet::new();
+    for episode in incident.current().filter(|episode| episode.outage.is_some()) {
+        if let AlertSource::Probe { probe, target } = episode.source()
+            && episode.namespace == speaker.namespace
+            && probe == own
+            && target != named
+        {
+            targets.insert(target);
+        }
+    }
+    match targets.len() {
+        0 => None,
+        1 => Some("1 more target".to_owned()),
+        count => Some(format!("{count} more targets")),
     }
 }
 
 /// The alert whose words describe the incident: the leading one, unless others have outlasted it.
+/// Failed runs matter more than slow ones.
 fn speaker<'a>(state: &State, incident: &Incident<'a>) -> &'a EpisodeRecord {
     let open = incident.open().min_by_key(|e| {
-        let is_failing = outage::of(state, e).is_some_and(|o| o.status == Status::Failing);
-        (!is_failing, e.number != incident.lead().number, !e.labels.contains_key("probe"))
+        let failing = outage::of(state, e).filter(|outage| outage.status == Status::Failing);
+        let is_slow = failing.is_some_and(|outage| outage.kind == Kind::Slow);
+        let is_lead = e.number == incident.lead().number;
+        (failing.is_none(), is_slow, !is_lead, !e.labels.contains_key("probe"))
     });
-    open.or_else(|| incident.current().next()).unwrap_or(incident.lead())
+    if let Some(open) = open {
+        return open;
+    }
+    let kind = |episode: &EpisodeRecord| outage::of(state, episode).map(|outage| outage.kind);
+    let first = incident.current().next().unwrap_or(incident.lead());
+    if kind(first) != Some(Kind::Slow) {
+        return first;
+    }
+    let mut causes = incident.current().filter(|episode| !episode.is_consequence);
+    causes.find(|episode| kind(episode).is_some_and(|kind| kind != Kind::Slow)).unwrap_or(first)
 }
 
 fn probes(state: &State, incident: &Incident<'_>) -> Vec<String> {

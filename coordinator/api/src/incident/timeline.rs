@@ -7,6 +7,7 @@ use probity_api::{IncidentEvent, IncidentEventKind as Kind};
 use probity_core::State;
 use probity_core::alerting::incidents::Incident;
 use probity_core::alerting::incidents::archive::PROBERS_BEFORE_US;
+use probity_core::alerting::outage::{self, Story};
 use probity_core::annotations::is_note;
 use probity_proto::times::duration;
 use probity_proto::v1::{AnnotationRecord, Ending, EpisodeEvent, EpisodeEventKind, EpisodeRecord};
@@ -37,25 +38,8 @@ pub(super) fn notes<'a>(
 
 /// The timeline, oldest first.
 pub(crate) fn of(state: &State, incident: &Incident<'_>) -> Vec<IncidentEvent> {
-    let mut entries = Vec::new();
-    let [first, again] = match incident.own().all(counts_runs) {
-        true => ["the first run failed", "runs failed again"],
-        false => ["the failures began", "the failures began again"],
-    };
-    for period in incident.periods(state) {
-        let began = if entries.is_empty() { first } else { again };
-        entries.push(entry(period.start_us, Kind::Began, began.to_owned()));
-        if let Some(good_us) = period.good_us {
-            let length = duration(period.end_us().abs_diff(period.start_us));
-            let text = match period.is_end_seen {
-                true => format!("the failures ended after {length}"),
-                false => {
-                    format!("the failures ended in a time without data, after at least {length}")
-                }
-            };
-            entries.push(entry(good_us, Kind::Recovered, text));
-        }
-    }
+    let story = incident.story(state);
+    let mut entries = of_runs(incident, &story);
     let (from_us, until_us) = (incident.opened_at_us(), incident.resolved_at_us());
     let mut seen = BTreeSet::new();
     for episode in incident.episodes() {
@@ -74,8 +58,49 @@ pub(crate) fn of(state: &State, incident: &Incident<'_>) -> Vec<IncidentEvent> {
         }
     }
     entries.extend(notes(state, &note_subjects(incident)).into_iter().map(of_note));
-    entries.extend(of_probers(state, incident));
+    let began_us = story.periods().first().map_or(from_us, |period| period.start_us);
+    entries.extend(of_probers(state, began_us, until_us));
     sort_and_shorten(&mut entries);
+    entries
+}
+
+/// When runs began to fail or to be slow, and when they were good again.
+fn of_runs(incident: &Incident<'_>, story: &Story) -> Vec<IncidentEvent> {
+    let has_runs = incident.own().all(counts_runs);
+    let mut entries = Vec::new();
+    let mut seen = Vec::new();
+    for period in story.periods() {
+        let onsets = story.onsets(&period);
+        for &(at_us, kind) in &onsets {
+            let [first, later, again] = match kind == outage::Kind::Slow {
+                true => ["the first run was slow", "runs became slow", "runs were slow again"],
+                false if has_runs => {
+                    ["the first run failed", "runs began to fail", "runs failed again"]
+                }
+                false => ["the failures began", "the failures began", "the failures began again"],
+            };
+            let text = match seen.contains(&kind) {
+                true => again,
+                false if seen.is_empty() => first,
+                false => later,
+            };
+            seen.push(kind);
+            entries.push(entry(at_us, Kind::Began, text.to_owned()));
+        }
+        let Some(good_us) = period.good_us else { continue };
+        let what = match onsets[..] {
+            [(_, outage::Kind::Slow)] => "the slow runs",
+            [_] if period.is_scattered => "the errors",
+            [_] => "the failures",
+            _ => "the slow and failed runs",
+        };
+        let length = duration(period.end_us().abs_diff(period.start_us));
+        let text = match period.is_end_seen {
+            true => format!("{what} ended after {length}"),
+            false => format!("{what} ended in a time without data, after at least {length}"),
+        };
+        entries.push(entry(good_us, Kind::Recovered, text));
+    }
     entries
 }
 
@@ -99,9 +124,8 @@ fn of_note(note: &AnnotationRecord) -> IncidentEvent {
 }
 
 /// What happened to probers shortly before and during an incident.
-fn of_probers(state: &State, incident: &Incident<'_>) -> Vec<IncidentEvent> {
-    let began_us = incident.outage(state).map_or(incident.opened_at_us(), |outage| outage.start_us);
-    let period = began_us - PROBERS_BEFORE_US..=incident.resolved_at_us().unwrap_or(i64::MAX);
+fn of_probers(state: &State, began_us: i64, until_us: Option<i64>) -> Vec<IncidentEvent> {
+    let period = began_us - PROBERS_BEFORE_US..=until_us.unwrap_or(i64::MAX);
     let mut events =
         state.events.iter().filter(|e| e.kind == "prober" && period.contains(&e.at_us));
     let mut entries = Vec::new();

@@ -70,7 +70,7 @@ fn incident(state: &State, incident: &Incident<'_>, name: &str) -> Option<Event>
     // An alert about missing data has no outage, and stays a warning.
     let is_burn = own.iter().any(|episode| outage::of(state, episode).is_some());
     let outage = outage.or_else(|| incident.outage(state).filter(|_| is_burn));
-    let outage = outage.map(|outage| outage::Outage { bad_runs: 0, ..outage });
+    let outage = outage.map(|outage| outage::Outage { bad_runs: 0, slow_runs: 0, ..outage });
     Some(Event { counted, ..surroundings::incident_event(state, incident, &own, outage)? })
 }
 

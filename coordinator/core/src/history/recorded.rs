@@ -41,6 +41,8 @@ impl Failing {
 /// What happened to a check in some time.
 pub(crate) struct Recorded {
     pub(crate) run_history: RunHistory,
+    /// For each streak of the history: whether its runs are bad only because they were slow.
+    pub(crate) are_slow: Vec<bool>,
     /// The names of the history's zones.
     pub(crate) zones: Vec<String>,
     /// Whether the runs are the reports of a job.
@@ -73,11 +75,13 @@ pub(crate) fn read(
     let lost_until_us = lost.filter(|time| time.from_us < time_us.end).map(|time| time.until_us);
     let (converted, zones) =
         streaks::for_builder(&all, |outcome| failing.includes(outcome), Streak::is_outage);
+    let kept = converted.iter().zip(&all).filter_map(|(own, stored)| {
+        Some((own.before(time_us.end)?, own.is_bad && matches!(stored.outcome, Outcome::Slow(_))))
+    });
+    let (kept, are_slow): (Vec<_>, Vec<_>) = kept.unzip();
     Recorded {
-        run_history: RunHistory::of(
-            converted.iter().filter_map(|s| s.before(time_us.end)).collect(),
-            interval_us,
-        ),
+        run_history: RunHistory::of(kept, interval_us),
+        are_slow,
         zones: zones.into_iter().map(|zone| String::from_utf8_lossy(zone).into_owned()).collect(),
         is_job: all.iter().any(|streak| streak.prober == JOB.as_bytes()),
         complete_from_us: uncounted.chain(lost_until_us).fold(0, i64::max),

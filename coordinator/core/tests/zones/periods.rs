@@ -1,9 +1,11 @@
 //! Each text about an outage reads the periods of its check (rule R21).
 
 use probity_core::alerting::incidents;
-use probity_core::alerting::outage::{self, Outage};
+use probity_core::alerting::outage::{self, Kind, Outage};
 use probity_core::alerting::words::{self, FactKind};
 use probity_core::history;
+use probity_proto::v1::SlowerThan;
+use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::resource::Spec;
 
 use super::places::*;
@@ -198,4 +200,56 @@ fn burn_alert_does_not_name_a_zone_whose_failure_has_ended() {
             assert!(heading.ends_with("It works from fra"), "{heading}");
         }
     }
+}
+
+#[test]
+fn incident_counts_its_slow_and_its_failed_runs() {
+    let rule = SlowerThan { limit_us: 500_000, percentile_milli: 50_000, window_us: 60_000_000 };
+    let probe = site("shop", |spec| spec.alerts.push(page("slow", Condition::SlowerThan(rule))));
+    let mut places = Places::healthy(&THREE, vec![probe]);
+    places.run(240);
+
+    places.slow = THREE.to_vec();
+    places.run(140);
+    let slow = first_incident(&places.world);
+    places.slow.clear();
+    places.fail(&THREE);
+    places.run(180);
+    places.fail(&[]);
+    places.run(1_200);
+
+    assert_eq!((slow.kind, slow.bad_runs, slow.slow_runs), (Kind::Slow, 42, 42));
+    let whole = first_incident(&places.world);
+    assert_eq!(whole.kind_text().as_deref(), Some("54 runs failed and 42 were slow"));
+    assert_eq!(whole.good_runs, 0);
+    let all = incidents::all(&places.world.state);
+    let story = all.values().next().expect("an incident").story(&places.world.state);
+    let onsets = story.onsets(&story.periods()[0]);
+    assert_eq!(Vec::from_iter(onsets.iter().map(|onset| onset.1)), [Kind::Slow, Kind::Failed]);
+}
+
+#[test]
+fn resolve_of_scattered_errors_has_their_rate() {
+    let mut places = Places::healthy(&THREE, shop());
+    for _ in 0..20 {
+        places.fail(&THREE);
+        places.run(20);
+        places.fail(&[]);
+        places.run(20);
+    }
+    places.run(1_800);
+
+    let summary = latest_words(&places.world).summary;
+    assert_eq!(first_incident(&places.world).kind, Kind::Errors);
+    assert!(summary.contains("shop was failing: errors in 5"), "{summary}");
+}
+
+#[test]
+fn resolve_names_a_zone_that_failed_after_the_alert_fired() {
+    let (places, _) = moving_outage();
+
+    let first = places.world.state.episodes.iter().min_by_key(|episode| episode.number);
+    let facts = words::of(&places.world.state, first.expect("an episode")).facts;
+    let seen = facts.iter().find(|fact| fact.kind == FactKind::SeenFrom).expect("the zones");
+    assert!(seen.text.ends_with("fra, lon, sin"), "{}", seen.text);
 }

@@ -69,6 +69,8 @@ pub(crate) struct Handling<'a> {
     is_over: bool,
     /// When the outage began.
     began: Option<Timestamp>,
+    /// When the outage of an alert last returned.
+    recurred: Option<Timestamp>,
 }
 
 impl<'a> Handling<'a> {
@@ -82,6 +84,7 @@ impl<'a> Handling<'a> {
             rejected: Vec::new(),
             is_over: alert.outage.as_ref().is_some_and(Outage::is_over),
             began: alert.outage.as_ref().map(|outage| outage.started_at),
+            recurred: alert.outage.as_ref().and_then(|outage| outage.recurred_at),
         }
     }
 
@@ -95,6 +98,7 @@ impl<'a> Handling<'a> {
             rejected: Vec::new(),
             is_over: incident.outage.as_ref().is_some_and(Outage::is_over),
             began: incident.outage.as_ref().map(|outage| outage.started_at),
+            recurred: None,
         };
         handling.with(incident.alerts.iter().flat_map(|alert| &alert.status.receivers))
     }
@@ -102,8 +106,10 @@ impl<'a> Handling<'a> {
     /// Adds the deliveries of further alerts. Each receiver keeps the one that it accepted first.
     pub(crate) fn with(mut self, more: impl Iterator<Item = &'a Delivery>) -> Handling<'a> {
         self.receivers.extend(more);
-        // An alert that still fires from an earlier outage has told nobody about this one.
-        let began = self.began;
+        let latest = self.receivers.iter().filter_map(|d| d.first_delivered_at).max();
+        // An alert that still fires from an earlier outage has told nobody about this one. A
+        // recurrence counts as a new outage if it has a notification of its own.
+        let began = self.recurred.filter(|at| Some(*at) <= latest).or(self.began);
         let is_new = |d: &&Delivery| d.first_delivered_at.is_none_or(|at| Some(at) >= began);
         if self.receivers.iter().any(is_new) {
             self.receivers.retain(is_new);

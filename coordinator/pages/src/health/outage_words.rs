@@ -3,7 +3,7 @@
 //! the clock.
 
 use jiff::Timestamp;
-use probity_api::{Health, HealthState, Incident, Outage, OutageState};
+use probity_api::{Health, HealthState, Incident, Outage, OutageKind, OutageState};
 
 use crate::ui::times::{Now, moment};
 use crate::ui::words::between;
@@ -19,23 +19,18 @@ pub(crate) fn length(outage: &Outage) -> String {
     outage.describe_length(&between(outage.started_at, outage.ended_at))
 }
 
-/// Whether only one round of runs has failed so far. For a daily job, that lasts a day.
-fn has_no_length(outage: &Outage) -> bool {
-    !outage.is_over() && outage.ended_at.duration_since(outage.started_at).as_secs() < 1
-}
-
 /// The end of a sentence about something that is down: `for 8 min`, or `since 02:30`.
 pub(crate) fn for_how_long(outage: &Outage, now: Now<'_>) -> String {
-    match has_no_length(outage) {
-        true => format!("since {}", moment(outage.started_at, now)),
-        false => format!("for {}", length(outage)),
+    match outage.has_length() {
+        true => format!("for {}", length(outage)),
+        false => format!("since {}", moment(outage.started_at, now)),
     }
 }
 
 /// The length for a table, with how final it is: `8 min so far`, `at least 8 min`.
 pub(crate) fn lasted(outage: &Outage, now: Now<'_>) -> String {
     match outage.state {
-        _ if has_no_length(outage) => for_how_long(outage, now),
+        _ if !outage.has_length() => for_how_long(outage, now),
         OutageState::Failing => outage
             .describe_length(&format!("{} so far", between(outage.started_at, outage.ended_at))),
         OutageState::Recovered
@@ -52,7 +47,7 @@ pub(crate) fn age(
     now: Now<'_>,
 ) -> Option<String> {
     match outage {
-        Some(outage) if outage.state == OutageState::Failing && !has_no_length(outage) => {
+        Some(outage) if outage.state == OutageState::Failing && outage.has_length() => {
             Some(length(outage))
         }
         Some(outage) => Some(lasted(outage, now)),
@@ -73,15 +68,17 @@ pub(crate) fn aftermath(subject: &str, outage: &Outage, now: Now<'_>) -> Option<
         OutageState::Failing | OutageState::Other(_) => None,
         OutageState::Recovered => {
             let last = moment(outage.recovered_at.unwrap_or(outage.ended_at), now);
-            let since = format!("no failure since {last}, after a problem of {length}");
+            let bad = if outage.kind == OutageKind::Slow { "slow run" } else { "failure" };
+            let since = format!("no {bad} since {last}, after a problem of {length}");
             Some(format!("{subject} is recovering: {since}."))
         }
         OutageState::Unknown if outage.recovered_at.is_some() => Some(format!(
-            "{subject} recovered at {end}, after failing for {length}, but its state is not known \
-             now."
+            "{subject} recovered at {end}, after a problem of {length}, but its state is not \
+             known now."
         )),
         OutageState::Unknown => {
-            Some(format!("{subject} failed for {length}, and its state is not known since {end}."))
+            let what = outage.describe_kind();
+            Some(format!("{subject} {what} for {length}, and its state is not known since {end}."))
         }
         OutageState::Ended => Some(has_ended(subject, outage, now)),
     }
@@ -90,8 +87,9 @@ pub(crate) fn aftermath(subject: &str, outage: &Outage, now: Now<'_>) -> Option<
 /// Describes an outage in the past tense, and says nothing about the present.
 pub(crate) fn has_ended(subject: &str, outage: &Outage, now: Now<'_>) -> String {
     let (length, end) = (length(outage), moment(outage.ended_at, now));
+    let what = outage.describe_kind();
     match outage.end_unseen {
-        true => format!("{subject} failed for {length}."),
-        false => format!("{subject} failed for {length}, until {end}."),
+        true => format!("{subject} {what} for {length}."),
+        false => format!("{subject} {what} for {length}, until {end}."),
     }
 }

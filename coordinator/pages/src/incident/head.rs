@@ -73,7 +73,8 @@ pub(super) fn head(view: &Incident, handling: &Handling<'_>, now: Now<'_>) -> He
         @if incident.probes.len() > 1 {
             "Its probes: " (names(incident.probes.iter().map(|path| view.shown_name(path)))) ". "
             @if let Some(whole) = view.outage().filter(|_| down.is_none()) {
-                "Together they failed for " (length(whole)) ". "
+                "Together they " (whole.describe_kind().replace("was ", "were ")) " for "
+                (length(whole)) ". "
             }
         }
         @if incident.state != AlertState::Resolved { (handling.sentence(now)) }

@@ -125,11 +125,15 @@ fn figures(view: &Incident, now: Now<'_>) -> Html {
     let opened = view.whole.status.opened_at;
     html! {
         dl.figures.o2 {
-            @if let Some(outage) = view.outage().filter(|outage| outage.bad_runs > 0) {
+            @if let Some(outage) = view.outage() {
                 @let all = html! {
                     "of " (thousands(outage.bad_runs + outage.good_runs)) " in this outage"
                 };
-                div { (figure("Failed runs", &html! { (thousands(outage.bad_runs)) }, &all)) }
+                @let kinds =
+                    [("Failed runs", outage.failed_runs()), ("Slow runs", outage.slow_runs)];
+                @for (name, runs) in kinds.into_iter().filter(|(_, runs)| *runs > 0) {
+                    div { (figure(name, &html! { (thousands(runs)) }, &all)) }
+                }
             }
             @if view.began() < opened {
                 @let delay = html! { (between(view.began(), opened)) };

@@ -371,3 +371,32 @@ fn incident_shows_each_probe_with_its_own_error() {
         assert!(text.contains(part), "{part} is not in {text}");
     }
 }
+
+#[test]
+fn incident_of_slow_runs_has_no_failed_runs() {
+    let (mut whole, mut slow) = (samples::whole(), outage("ended", 120));
+    slow["kind"] = json!("slow");
+    slow["slowRuns"] = json!(3);
+    whole["status"]["outage"] = slow;
+
+    let text = words(&incident(&site(), &samples::page_of(&whole)));
+
+    assert!(text.contains("heckout was slow for 2 min") && text.contains("Slow runs"), "{text}");
+    assert!(!text.contains("Failed runs"), "{text}");
+}
+
+#[test]
+fn overview_gives_the_delivery_of_a_recurrence() {
+    let accepted = |at| json!([{"receiver": "oncall", "delivered": true, "firstDeliveredAt": at}]);
+    let (mut whole, mut again) = (samples::whole(), alert("probe:checkout/down", "page"));
+    whole["status"]["alerts"][0]["status"]["state"] = json!("resolved");
+    whole["status"]["alerts"][0]["status"]["receivers"] = accepted("2026-12-23T03:05:00Z");
+    again["status"]["receivers"] = accepted("2026-12-23T03:10:00Z");
+    again["status"]["outage"] = outage("failing", 480);
+    again["status"]["outage"]["recurredAt"] = json!("2026-12-23T03:09:00Z");
+
+    let shown = Overview { incidents: list(&whole), ..view(&[UP], &[&again]) };
+
+    let text = words(&overview(&site(), &shown));
+    assert!(text.contains("Delivered to oncall at 03:10."), "{text}");
+}

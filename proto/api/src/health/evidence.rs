@@ -1,11 +1,11 @@
 //! What is known about an alert: its source, its outage, its explanation and its timeline.
 
 use jiff::Timestamp;
+use probity_proto::text::failed_and_slow;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::looks::SecondLook;
-use super::triggers::AlertTrigger;
 use crate::read::time::{OptionalTime, Time};
 use crate::read::words::words;
 
@@ -57,12 +57,15 @@ words! {
     }
 }
 
-/// A period in which runs failed. Its times come from the runs, and not from the alert.
+/// A period in which runs failed or were slow. Its times come from the runs, not from the alert.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Outage {
     /// What the latest runs say.
     pub state: OutageState,
+    /// What was wrong with the bad runs.
+    #[serde(default)]
+    pub kind: OutageKind,
     /// The first bad run.
     #[serde(with = "Time")]
     pub started_at: Timestamp,
@@ -81,12 +84,21 @@ pub struct Outage {
     pub seconds: f64,
     /// How often the runs failed again after a recovery.
     pub relapses: u32,
+    /// The first bad run of the latest recurrence.
+    #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
+    pub recurred_at: Option<Timestamp>,
     /// True if the outage is over, but runs are missing after the last bad one. It may then have
     /// lasted longer.
     pub end_unseen: bool,
     /// The number of bad runs. 0 if an older release did not count them, and for an SLO that counts
     /// events or time.
     pub bad_runs: u64,
+    /// How many of the bad runs succeeded, but took too long.
+    #[serde(default)]
+    pub slow_runs: u64,
+    /// For the kind `errors`: the error rate.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub error_percent: Option<u64>,
     /// The good runs between the first and the last bad one, in the zones and targets that failed.
     pub good_runs: u64,
     /// Their good runs after the last bad one.
@@ -97,6 +109,27 @@ impl Outage {
     /// Whether the runs are good again.
     pub fn is_over(&self) -> bool {
         matches!(self.state, OutageState::Recovered | OutageState::Ended)
+    }
+
+    /// False while only one round of runs has failed. For a daily job, that lasts a day.
+    pub fn has_length(&self) -> bool {
+        self.is_over() || self.ended_at.duration_since(self.started_at).as_secs() >= 1
+    }
+
+    /// What a probe did during the outage, such as `failed` or `was slow`.
+    pub fn describe_kind(&self) -> String {
+        match (&self.kind, self.error_percent) {
+            (OutageKind::Errors, Some(percent)) => format!("had errors in {percent} % of runs"),
+            (OutageKind::Errors, None) => "had errors".to_owned(),
+            (OutageKind::Slow, _) => "was slow".to_owned(),
+            (OutageKind::FailedAndSlow, _) => "had slow and failed runs".to_owned(),
+            (OutageKind::Failed | OutageKind::Other(_), _) => "failed".to_owned(),
+        }
+    }
+
+    /// The bad runs that were not only slow.
+    pub fn failed_runs(&self) -> u64 {
+        self.bad_runs.saturating_sub(self.slow_runs)
     }
 
     /// Qualifies `span`, the time from `started_at` to `ended_at`: `at least 6 min, on and off`.
@@ -111,15 +144,32 @@ impl Outage {
     }
 
     /// The runs of that time, such as `8 of 13 runs failed`. `None` if they were not counted.
-    pub fn describe_runs(&self, trigger: Option<&AlertTrigger>) -> Option<String> {
-        let is_slow = trigger.is_some_and(AlertTrigger::is_slow);
+    pub fn describe_runs(&self) -> Option<String> {
+        let is_slow = self.slow_runs > 0;
         let (one, many) = if is_slow { ("was slow", "were slow") } else { ("failed", "failed") };
         match (self.bad_runs, self.good_runs) {
             (0, _) => None,
+            _ if self.kind == OutageKind::FailedAndSlow => {
+                Some(failed_and_slow(self.failed_runs(), self.slow_runs))
+            }
             (1, 0) => Some(format!("1 run {one}")),
             (bad, 0) => Some(format!("{bad} runs {many}")),
             (bad, good) => Some(format!("{bad} of {} runs {many}", bad + good)),
         }
+    }
+}
+
+words! {
+    /// What was wrong with the bad runs of an outage.
+    OutageKind {
+        /// They failed.
+        Failed = "failed",
+        /// They failed, but for most of the time they were scattered among good runs.
+        Errors = "errors",
+        /// They succeeded, but took too long.
+        Slow = "slow",
+        /// Some failed, and others were slow.
+        FailedAndSlow = "failed and slow",
     }
 }
 

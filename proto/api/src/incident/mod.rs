@@ -107,7 +107,7 @@ pub struct IncidentEvent {
 words! {
     /// The kind of an entry in the timeline of an incident.
     IncidentEventKind {
-        /// The failures began.
+        /// Runs began to fail, or to be slow.
         Began = "began",
         /// An alert fired, or fired again while it was cooling down.
         Fired = "fired",

@@ -10,7 +10,7 @@ use probity_proto::{key, severity};
 
 use crate::alerting::alerts::definitions;
 use crate::alerting::alerts::failure::{self, HasFailure};
-use crate::alerting::outages::outage::{self, Outage, Period};
+use crate::alerting::outages::outage::{self, Outage, Period, Story};
 use crate::state::State;
 pub use crate::state::episode_index::{current_number, own_number};
 
@@ -117,14 +117,19 @@ impl<'a> Incident<'a> {
         Some(ends.into_iter().chain(left).max().unwrap_or(self.opened_at_us()))
     }
 
+    /// What happened to the runs of all its probes.
+    pub fn story(&self, state: &State) -> Story {
+        outage::of_all(state, &Vec::from_iter(self.current()))
+    }
+
     /// The time in which runs of any probe failed. `None` if no alert is about failed runs.
     pub fn outage(&self, state: &State) -> Option<Outage> {
-        outage::of_all(state, &Vec::from_iter(self.current())).outage()
+        self.story(state).outage()
     }
 
     /// The periods in which runs of any probe failed, oldest first.
     pub fn periods(&self, state: &State) -> Vec<Period> {
-        outage::of_all(state, &Vec::from_iter(self.current())).periods()
+        self.story(state).periods()
     }
 
     /// The outage of each probe, by namespace and name. A cause can end before its consequences.

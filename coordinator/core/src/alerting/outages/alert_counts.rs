@@ -84,7 +84,7 @@ pub(super) fn of_votes(state: &State, check: &str, start_us: i64) -> Option<Stor
     runs.first_us = runs.first_us.min(start_us);
     let mut story = Story::default();
     story.add_part(
-        parts::counted(check.to_owned(), &runs),
+        parts::counted(check.to_owned(), &runs, PartKind::Failed),
         [Period { is_end_seen: false, ..period(&runs) }],
     );
     Some(story)
@@ -129,7 +129,13 @@ fn add(story: &mut Story, episode: &EpisodeRecord, runs: &BadRuns, period: Perio
         source => (burn.map_or(source.label().1, |burn| &burn.probe), ""),
     };
     let check = CheckName { namespace: &episode.namespace, probe, target }.to_string();
-    story.add_part(parts::counted(check, runs), [period]);
+    let evidence = episode.evidence.as_ref();
+    let observed = evidence.and_then(|evidence| evidence.observed.as_ref());
+    let is_slow = matches!(evidence.and_then(|e| e.problem.as_ref()), Some(Problem::Slow(_)))
+        || burn.is_some_and(|burn| burn.max_duration_us > 0)
+            && observed.is_some_and(|observed| observed.reasons.is_empty());
+    let kind = if is_slow { PartKind::Slow } else { PartKind::Failed };
+    story.add_part(parts::counted(check, runs, kind), [period]);
 }
 
 fn period(runs: &BadRuns) -> Period {

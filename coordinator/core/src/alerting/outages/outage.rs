@@ -15,7 +15,7 @@ use probity_proto::key;
 use probity_proto::v1::alert_evidence::Problem;
 use probity_proto::v1::*;
 
-pub use super::story::{Outage, Status, Story};
+pub use super::story::{Kind, Outage, Status, Story};
 use super::{alert_counts, ending, parts, subjects};
 use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::alerts::regional;
@@ -221,7 +221,7 @@ fn from_record(
         story.failed_zones.extend(whole.map(|failure| recorded.zones[failure.zone].clone()));
         let onset_us = recorded.run_history.latest_onset_us(start_us..start);
         story.worse_from_us = story.worse_from_us.max(onset_us);
-        let part = parts::recorded(check, start_us..end, &recorded.run_history, recorded.zones);
+        let part = parts::recorded(check, start_us..end, &recorded, failing);
         story.add_part(part, periods);
     }
     decide_status(state, episode, &failing_checks, &mut story);
@@ -340,7 +340,7 @@ fn latest_result_us(state: &State, check: &str) -> i64 {
 pub fn of_down(state: &State, name: &str) -> Option<Story> {
     let check = state.checks.get(name)?;
     let down_us = recorded::down_since_us(check)?;
-    let recorded = by_quorum(
+    let mut recorded = by_quorum(
         recorded::read(state, name, &(0..i64::MAX), Failing::Bad, check.interval_us),
         down_us,
     );
@@ -367,11 +367,9 @@ pub fn of_down(state: &State, name: &str) -> Option<Story> {
     let is_complete =
         recorded.complete_from_us <= start_us && !recorded::predates_streaks(state, name, voted_us);
     if is_complete && recorded.run_history.fails_near(down_us) {
-        let run_history = recorded.run_history.since(start_us);
-        let periods = run_history.periods();
-        let time_us = start_us..i64::MAX;
-        let part = parts::recorded(name.to_owned(), time_us, &run_history, recorded.zones);
-        story.add_part(part, periods);
+        recorded.run_history = recorded.run_history.since(start_us);
+        let part = parts::recorded(name.to_owned(), start_us..i64::MAX, &recorded, Failing::Bad);
+        story.add_part(part, recorded.run_history.periods());
     } else {
         story = alert_counts::of_votes(state, name, start_us)?;
     }

@@ -3,33 +3,76 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use probity_evaluator::periods::{RunHistory, Streak};
-use probity_proto::v1::{BadRuns, OutagePart, OutageStreak, OutageZone};
+use probity_evaluator::periods::{Period, Streak};
+use probity_proto::v1::{BadRuns, OutagePart, OutageStreak, OutageZone, PartKind};
 
-/// The recorded runs of a check in a time. `names` has the zones of `run_history`.
+use crate::history::recorded::{Failing, Recorded};
+
+/// The runs of a part, or of several.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Counts {
+    pub(super) failed: u64,
+    pub(super) slow: u64,
+    /// The good runs up to the last bad run of the outage.
+    pub(super) good: u64,
+    /// The good runs after it.
+    pub(super) good_since: u64,
+}
+
+impl Counts {
+    pub(super) fn plus(self, other: Counts) -> Counts {
+        Counts {
+            failed: self.failed.saturating_add(other.failed),
+            slow: self.slow.saturating_add(other.slow),
+            good: self.good.saturating_add(other.good),
+            good_since: self.good_since.saturating_add(other.good_since),
+        }
+    }
+}
+
+/// The recorded runs of a check in a time.
 pub(super) fn recorded(
     check: String,
     time_us: Range<i64>,
-    run_history: &RunHistory,
-    names: Vec<String>,
+    recorded: &Recorded,
+    failing: Failing,
 ) -> OutagePart {
-    let zone = |(position, name): (usize, String)| {
-        let own = run_history.streaks().iter().filter(|streak| streak.zone == position);
-        let streaks = own.filter(|streak| streak.last_us >= time_us.start).map(|streak| {
+    let Recorded { run_history, are_slow, zones, .. } = recorded;
+    let zone = |(position, name): (usize, &String)| {
+        let all = run_history.streaks().iter().zip(are_slow);
+        let own = all.filter(|(s, _)| s.zone == position && s.last_us >= time_us.start);
+        let streaks = own.map(|(streak, &is_slow)| {
             let Streak { first_us, last_us, runs, is_bad, .. } = *streak;
-            OutageStreak { first_us, last_us, runs, is_bad }
+            OutageStreak { first_us, last_us, runs, is_bad, is_slow }
         });
         let has_failed = run_history.failures().iter().any(|failure| failure.zone == position);
-        OutageZone { name, has_failed, streaks: streaks.collect() }
+        OutageZone { name: name.clone(), has_failed, streaks: streaks.collect() }
     };
-    let zones = names.into_iter().enumerate().map(zone).collect();
-    OutagePart { check, from_us: time_us.start, until_us: time_us.end, zones, counted: None }
+    let kind = match failing {
+        Failing::Bad => PartKind::Failed,
+        Failing::Slow(_) => PartKind::Slow,
+        Failing::BadOrSlow(_) => PartKind::FailedOrSlow,
+    };
+    OutagePart {
+        check,
+        from_us: time_us.start,
+        until_us: time_us.end,
+        zones: zones.iter().enumerate().map(zone).collect(),
+        counted: None,
+        kind: kind as i32,
+    }
 }
 
 /// The runs that an alert has counted.
-pub(super) fn counted(check: String, runs: &BadRuns) -> OutagePart {
-    let (from_us, until_us) = (runs.first_us, runs.last_us + 1);
-    OutagePart { check, from_us, until_us, zones: Vec::new(), counted: Some(*runs) }
+pub(super) fn counted(check: String, runs: &BadRuns, kind: PartKind) -> OutagePart {
+    OutagePart {
+        check,
+        from_us: runs.first_us,
+        until_us: runs.last_us + 1,
+        zones: Vec::new(),
+        counted: Some(*runs),
+        kind: kind as i32,
+    }
 }
 
 /// The check of a part, with the name of each zone in which it has failed.
@@ -38,60 +81,84 @@ pub(super) fn failed_zones(part: &OutagePart) -> impl Iterator<Item = (&str, &st
     failed.map(|zone| (part.check.as_str(), zone.name.as_str()))
 }
 
-/// The bad and the good runs from `from_us` to the last bad run of the outage, and the good ones
-/// after that. A zone counts throughout if it has failed in any part of the outage.
+/// When each streak of bad runs in a period begins, and whether its runs were only slow.
+pub(super) fn onsets(part: &OutagePart, period: &Period) -> Vec<(i64, bool)> {
+    let failed = part.zones.iter().filter(|zone| zone.has_failed);
+    let bad = failed.flat_map(|zone| &zone.streaks).filter(|streak| streak.is_bad);
+    let counted = part.counted.map(|r| (r.first_us, r.last_us, part.kind() == PartKind::Slow));
+    bad.map(|streak| (streak.first_us, streak.last_us, streak.is_slow))
+        .chain(counted)
+        .filter(|&(first_us, last_us, _)| {
+            first_us <= period.last_bad_us && last_us >= period.start_us
+        })
+        .map(|(first_us, _, is_slow)| (first_us.max(period.start_us), is_slow))
+        .collect()
+}
+
+/// Counts the runs from `from_us` on. A zone counts throughout if it has failed in any part of the
+/// outage.
 pub(super) fn count(
     part: &OutagePart,
     failed: &BTreeSet<(&str, &str)>,
     from_us: i64,
     last_bad_us: i64,
-) -> [u64; 3] {
-    match part.counted {
-        None => {
-            let has_failed = |zone: &&OutageZone| failed.contains(&(&*part.check, &*zone.name));
-            let streaks = part.zones.iter().filter(has_failed).flat_map(|zone| &zone.streaks);
-            count_streaks(streaks, from_us.max(part.from_us), last_bad_us)
-        }
-        Some(runs) if runs.first_us < from_us => [0; 3],
-        Some(runs) if runs.last_us < last_bad_us => {
-            [runs.bad, runs.good_between + runs.good_after, 0]
-        }
-        Some(runs) => [runs.bad, runs.good_between, runs.good_after],
+) -> Counts {
+    let Some(runs) = part.counted else {
+        let has_failed = |zone: &&OutageZone| failed.contains(&(&*part.check, &*zone.name));
+        let streaks = part.zones.iter().filter(has_failed).flat_map(|zone| &zone.streaks);
+        return count_streaks(streaks, from_us.max(part.from_us), last_bad_us);
+    };
+    if runs.first_us < from_us {
+        return Counts::default();
     }
+    let slow = if part.kind() == PartKind::Slow { runs.bad } else { 0 };
+    let good_since = if runs.last_us < last_bad_us { 0 } else { runs.good_after };
+    let good = runs.good_between + runs.good_after - good_since;
+    Counts { failed: runs.bad - slow, slow, good, good_since }
 }
 
 fn count_streaks<'a>(
     streaks: impl Iterator<Item = &'a OutageStreak>,
     from_us: i64,
     last_bad_us: i64,
-) -> [u64; 3] {
-    let [mut bad, mut good, mut good_since] = [0; 3];
-    for &OutageStreak { first_us, last_us, runs, is_bad } in streaks {
+) -> Counts {
+    let mut counts = Counts::default();
+    for &OutageStreak { first_us, last_us, runs, is_bad, is_slow } in streaks {
         let streak = Streak { first_us, last_us, runs, ..Streak::default() };
         let during = streak.runs_in(&(from_us..last_bad_us + 1));
-        if is_bad {
-            bad += during;
+        if is_slow {
+            counts.slow += during;
+        } else if is_bad {
+            counts.failed += during;
         } else {
-            good += during;
-            good_since += streak.runs_in(&(from_us.max(last_bad_us + 1)..i64::MAX));
+            counts.good += during;
+            counts.good_since += streak.runs_in(&(from_us.max(last_bad_us + 1)..i64::MAX));
         }
     }
-    [bad, good, good_since]
+    counts
 }
 
-/// Replaces the streaks of each zone with three that have the same counts.
+/// Replaces the streaks of each zone with at most four that have the same counts.
 pub(super) fn condense(part: &mut OutagePart, last_bad_us: i64) {
     let from_us = part.from_us;
     for zone in &mut part.zones {
-        let [bad, good, good_since] = count_streaks(zone.streaks.iter(), from_us, last_bad_us);
+        let counts = count_streaks(zone.streaks.iter(), from_us, last_bad_us);
         let after_us = from_us.max(last_bad_us + 1);
         let end_us = zone.streaks.iter().map(|streak| streak.last_us).fold(after_us, i64::max);
-        zone.streaks = vec![
-            OutageStreak { first_us: from_us, last_us: last_bad_us, runs: bad, is_bad: true },
-            OutageStreak { first_us: from_us, last_us: last_bad_us, runs: good, is_bad: false },
-            OutageStreak { first_us: after_us, last_us: end_us, runs: good_since, is_bad: false },
+        let good =
+            OutageStreak { first_us: from_us, last_us: last_bad_us, ..OutageStreak::default() };
+        let bad = |runs: u64, is_slow| {
+            let own = zone.streaks.iter().filter(|s| s.is_bad && s.is_slow == is_slow);
+            let first_us = own.map(|streak| streak.first_us).fold(last_bad_us, i64::min);
+            OutageStreak { first_us: first_us.max(from_us), runs, is_bad: true, is_slow, ..good }
+        };
+        let condensed = [
+            bad(counts.failed, false),
+            bad(counts.slow, true),
+            OutageStreak { runs: counts.good, ..good },
+            OutageStreak { first_us: after_us, last_us: end_us, runs: counts.good_since, ..good },
         ];
-        zone.streaks.retain(|streak| streak.runs > 0);
+        zone.streaks = condensed.into_iter().filter(|streak| streak.runs > 0).collect();
     }
 }
 
@@ -106,16 +173,18 @@ mod tests {
             last_us: 100 * n + 20,
             runs: 3,
             is_bad: n % 2 == 0,
+            is_slow: n == 4,
         };
         let streaks = (0..10).map(streak).collect();
         let zones = vec![OutageZone { name: "ams".to_owned(), has_failed: true, streaks }];
         let mut part = OutagePart { zones, ..OutagePart::default() };
         let failed = BTreeSet::from([("", "ams")]);
-        assert_eq!(count(&part, &failed, i64::MIN, 820), [15, 12, 3]);
+        let expected = Counts { failed: 12, slow: 3, good: 12, good_since: 3 };
+        assert_eq!(count(&part, &failed, i64::MIN, 820), expected);
 
         condense(&mut part, 820);
 
-        assert_eq!(part.zones[0].streaks.len(), 3);
-        assert_eq!(count(&part, &failed, i64::MIN, 820), [15, 12, 3]);
+        assert_eq!(part.zones[0].streaks.len(), 4);
+        assert_eq!(count(&part, &failed, i64::MIN, 820), expected);
     }
 }

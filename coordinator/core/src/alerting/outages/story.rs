@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use probity_evaluator::periods::Period;
 use probity_proto::check::CheckName;
+use probity_proto::text::failed_and_slow;
 use probity_proto::times::duration;
-use probity_proto::v1::{ClosedOutage, ClosedPeriod, OutagePart};
+use probity_proto::v1::{ClosedOutage, ClosedPeriod, OutagePart, PartKind};
 
-use super::parts;
+use super::parts::{self, Counts};
 
 /// A stored outage with more streaks keeps only their counts. Its periods stay exact.
 const CLOSED_STREAKS_MAX: usize = 500;
@@ -36,9 +37,24 @@ impl Status {
     }
 }
 
-/// One or more periods in which runs failed.
+/// What was wrong with the bad runs of an outage.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    /// They failed.
+    Failed,
+    /// They failed, but for most of the time they were scattered among good runs.
+    Errors,
+    /// They succeeded, but took too long.
+    Slow,
+    /// Some failed, and others were slow.
+    FailedAndSlow,
+}
+
+/// One or more periods in which runs failed or were slow.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Outage {
+    /// What was wrong with the bad runs.
+    pub kind: Kind,
     /// The first bad run.
     pub start_us: i64,
     /// The first bad run of the latest period.
@@ -53,6 +69,8 @@ pub struct Outage {
     pub good_us: Option<i64>,
     /// The number of bad runs. 0 for an SLO on metrics, or if an older release did not count them.
     pub bad_runs: u64,
+    /// How many of the bad runs succeeded, but took too long.
+    pub slow_runs: u64,
     /// The good runs between the first and the last bad one, in the zones and targets that failed.
     pub good_runs: u64,
     /// Their good runs after the last bad one.
@@ -80,6 +98,27 @@ impl Outage {
     /// Whether the outage is over, but runs are missing where it ended.
     pub fn has_unseen_end(&self) -> bool {
         self.status.is_over() && !self.is_end_seen
+    }
+
+    /// The error rate of scattered errors. While they go on, it includes the latest good runs.
+    pub fn error_percent(&self) -> Option<u64> {
+        if self.kind != Kind::Errors || self.bad_runs == 0 {
+            return None;
+        }
+        let latest = if self.status == Status::Failing { self.good_runs_since } else { 0 };
+        let runs = self.bad_runs + self.good_runs + latest;
+        Some(((100 * self.bad_runs + runs / 2) / runs).clamp(1, 99))
+    }
+
+    /// The numbers that a title needs if `down` or `slow` alone would mislead.
+    pub fn kind_text(&self) -> Option<String> {
+        match self.kind {
+            Kind::Failed | Kind::Slow => None,
+            Kind::Errors => Some(format!("errors in {} % of runs", self.error_percent()?)),
+            Kind::FailedAndSlow => {
+                Some(failed_and_slow(self.bad_runs.saturating_sub(self.slow_runs), self.slow_runs))
+            }
+        }
     }
 
     /// The length in words: `2 min`, `at least 2 min`, or `9 min, on and off`. It includes the
@@ -212,16 +251,18 @@ impl Story {
     pub fn outage(&self) -> Option<Outage> {
         let periods = self.periods();
         let (first, last) = periods.first().zip(periods.last())?;
-        let [bad_runs, good_runs, good_runs_since] = self.count(last.last_bad_us);
+        let counts = self.count(last.last_bad_us);
         Some(Outage {
+            kind: self.kind(&periods, counts),
             start_us: first.start_us,
             latest_start_us: last.start_us,
             last_bad_us: last.last_bad_us,
             end_us: last.end_us(),
             good_us: last.good_us,
-            bad_runs,
-            good_runs,
-            good_runs_since,
+            bad_runs: counts.failed + counts.slow,
+            slow_runs: counts.slow,
+            good_runs: counts.good,
+            good_runs_since: counts.good_since,
             status: self.status,
             is_end_seen: last.is_end_seen,
             is_scattered: last.is_scattered,
@@ -231,14 +272,55 @@ impl Story {
         })
     }
 
+    /// When the failed runs of a period began, and when its slow ones did, oldest first.
+    pub fn onsets(&self, period: &Period) -> Vec<(i64, Kind)> {
+        let mut all = Vec::from_iter(self.parts.iter().flat_map(|p| parts::onsets(p, period)));
+        all.sort_unstable();
+        let kind = |is_slow| if is_slow { Kind::Slow } else { Kind::Failed };
+        let begins_slow = all.first().is_some_and(|first| first.1);
+        let change = all.into_iter().find(|onset| onset.1 != begins_slow);
+        let mut onsets = vec![(period.start_us, kind(begins_slow))];
+        onsets.extend(change.map(|(at_us, is_slow)| (at_us, kind(is_slow))));
+        onsets
+    }
+
+    fn kind(&self, periods: &[Period], counts: Counts) -> Kind {
+        // Older releases did not count the runs.
+        let is_slow = |part: &OutagePart| part.kind() == PartKind::Slow;
+        if counts.slow > 0 || !self.parts.is_empty() && self.parts.iter().all(is_slow) {
+            return if counts.failed > 0 { Kind::FailedAndSlow } else { Kind::Slow };
+        }
+        let length_us = |period: &Period| period.end_us() - period.start_us;
+        let scattered_us: i64 = periods.iter().filter(|p| p.is_scattered).map(length_us).sum();
+        let is_scattered = 2 * scattered_us > periods.iter().map(length_us).sum::<i64>();
+        let fails_steadily =
+            self.status == Status::Failing && periods.last().is_some_and(|p| !p.is_scattered);
+        if is_scattered && !fails_steadily && counts.failed > 0 && counts.good > 0 {
+            return Kind::Errors;
+        }
+        Kind::Failed
+    }
+
+    /// Takes each kind of run from the parts that see it.
+    fn count(&self, last_bad_us: i64) -> Counts {
+        let all = self.sum(last_bad_us, |_| true);
+        if self.parts.windows(2).all(|two| two[0].kind == two[1].kind) {
+            return all;
+        }
+        let failed = self.sum(last_bad_us, |kind| kind != PartKind::Slow).failed;
+        let slow = self.sum(last_bad_us, |kind| kind != PartKind::Failed).slow;
+        // Each part has all runs that succeeded, as good or as slow.
+        Counts { failed, slow, good: (all.good + all.slow).saturating_sub(slow), ..all }
+    }
+
     /// Several alerts can be about the same runs, so each time of a check counts once.
-    fn count(&self, last_bad_us: i64) -> [u64; 3] {
-        let mut sorted = Vec::from_iter(&self.parts);
+    fn sum(&self, last_bad_us: i64, includes: fn(PartKind) -> bool) -> Counts {
+        let mut sorted = Vec::from_iter(self.parts.iter().filter(|part| includes(part.kind())));
         sorted.sort_by_key(|part| (part.from_us, std::cmp::Reverse(part.until_us)));
         let failed = BTreeSet::from_iter(self.parts.iter().flat_map(parts::failed_zones));
         let mut counted_until_us: BTreeMap<&str, i64> = BTreeMap::new();
         // For each probe: the sums of all its targets together, and of the single ones.
-        let mut sums: BTreeMap<_, [[u64; 3]; 2]> = BTreeMap::new();
+        let mut sums: BTreeMap<_, [Counts; 2]> = BTreeMap::new();
         for part in sorted {
             let until_us = counted_until_us.entry(&part.check).or_insert(i64::MIN);
             let counts = parts::count(part, &failed, *until_us, last_bad_us);
@@ -247,12 +329,9 @@ impl Story {
             let is_target = name.as_ref().is_some_and(|name| !name.target.is_empty());
             let probe = name.map(|name| (name.namespace, name.probe));
             let sum = &mut sums.entry(probe).or_default()[usize::from(is_target)];
-            *sum = add(*sum, counts);
+            *sum = sum.plus(counts);
         }
-        sums.into_values().map(|[whole, targets]| whole.max(targets)).fold([0; 3], add)
+        let larger = sums.into_values().map(|[whole, targets]| whole.max(targets));
+        larger.fold(Counts::default(), Counts::plus)
     }
-}
-
-fn add(a: [u64; 3], b: [u64; 3]) -> [u64; 3] {
-    std::array::from_fn(|position| a[position].saturating_add(b[position]))
 }

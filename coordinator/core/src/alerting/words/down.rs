@@ -8,7 +8,7 @@ use probity_proto::v1::*;
 use super::clock;
 use super::parts::{Parts, reasons};
 use crate::alerting::HasSource;
-use crate::alerting::outages::outage::Outage;
+use crate::alerting::outages::outage::{Kind, Outage};
 use crate::alerting::outages::subjects;
 use crate::checks::looks;
 use crate::state::State;
@@ -43,7 +43,8 @@ pub(super) fn describe(
         && (observed.probers_bad == observed.probers_assigned
             || !observed.failing_zones.is_empty()
             || state.is_some_and(|state| is_up_while_firing(state, episode)));
-    let state = if keeps_returning { "failing" } else { "down" };
+    let had_errors = state.is_none() && outage.is_some_and(|o| o.kind == Kind::Errors);
+    let state = if keeps_returning || had_errors { "failing" } else { "down" };
     let outlook = outlook.join("; ");
     Parts { outlook, why: reasons(observed), ..Parts::of_state(subject, state) }
 }

@@ -2,14 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use probity_proto::v1::alert_evidence::Problem;
 use probity_proto::v1::*;
 
 use super::failing::is_failing;
 use super::problem;
 use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::outages::ending;
-use crate::alerting::outages::outage;
+use crate::alerting::outages::outage::{self, Kind};
 use crate::state::State;
 
 /// Names what still fails in the incident of a resolved episode. Without that, the newest message
@@ -24,20 +23,21 @@ pub fn still_failing(state: &State, episode: &EpisodeRecord) -> Option<String> {
     let is_recovering = |other: &&&EpisodeRecord| ending::is_recovering(state, other);
     let failing = open.iter().filter(|other| !is_recovering(other));
     let examined = failing.chain(open.iter().filter(is_recovering)).take(EXAMINED_MAX).copied();
-    let others = examined
-        .filter(|other| outage::of(state, other).is_some_and(|outage| is_failing(other, &outage)));
     let name = |other: &EpisodeRecord| {
-        let found = other.evidence.as_ref().and_then(|evidence| evidence.problem.as_ref());
-        let how = if matches!(found, Some(Problem::Slow(_))) { " (slow)" } else { "" };
-        format!("{}{how}", problem::subject(other))
+        let outage = outage::of(state, other).filter(|outage| is_failing(other, outage))?;
+        let how = if outage.kind == Kind::Slow { " (slow)" } else { "" };
+        Some(format!("{}{how}", problem::subject(other)))
     };
-    let names: BTreeSet<String> = others.map(name).collect();
+    let names: BTreeSet<String> = examined.filter_map(name).collect();
     if names.is_empty() {
         return None;
     }
     let named: Vec<&str> = names.iter().take(NAMED_MAX).map(String::as_str).collect();
-    let more = if names.len() > NAMED_MAX { " and more" } else { "" };
-    Some(named.join(", ") + more)
+    let least = if open.len() > EXAMINED_MAX { "at least " } else { "" };
+    match names.len() - named.len() {
+        0 => Some(named.join(", ")),
+        more => Some(format!("{} and {least}{more} more", named.join(", "))),
+    }
 }
 
 /// What the title of an episode says after its subject, as of its firing: ` is down from eu`.

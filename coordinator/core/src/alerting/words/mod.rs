@@ -35,7 +35,7 @@ pub use super::conditions::findings::shared_part;
 use crate::alerting::alerts::failure::{self, HasFailure};
 use crate::alerting::alerts::regional;
 use crate::alerting::conditions::evidence;
-use crate::alerting::outages::outage::{self, Outage, Status, Story};
+use crate::alerting::outages::outage::{self, Kind, Outage, Status, Story};
 use crate::state::State;
 pub use fact::{Fact, FactKind};
 use failing::{is_failing, seems_over};
@@ -51,6 +51,8 @@ const DESCRIPTION: &str = "description";
 const NEXT_STEP: &str = "next_step";
 /// The annotation with the address of the runbook.
 const RUNBOOK: &str = "runbook_url";
+const REPORTED_LATE: &str =
+    "the runs were reported after the outage, so this alert sent no message";
 
 /// Everything that is said about an alert.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -190,8 +192,7 @@ fn from_evidence(
     own: &BTreeMap<String, String>,
     zone: LocalTime<'_>,
 ) -> Words {
-    let is_present =
-        episode.resolved_at_us == 0 && outage.is_none_or(|outage| is_failing(episode, &outage));
+    let is_present = episode.resolved_at_us == 0 && outage.is_none_or(|o| is_failing(episode, &o));
     let present = if is_present { evidence::present(state, episode) } else { None };
     let past = zones::with_all_failed(stored, &story.failed_zones);
     let evidence = present.as_ref().unwrap_or(&past);
@@ -216,17 +217,17 @@ fn from_evidence(
         facts.push(FactKind::Since.with(text));
     }
     if episode.reported_late {
-        let late = "the runs were reported after the outage, so this alert sent no message";
-        facts.push(FactKind::Text.with(late.to_owned()));
+        facts.push(FactKind::Text.with(REPORTED_LATE.to_owned()));
     }
     if is_present {
         facts.push(impact(&parts.extent, &parts.outlook));
         facts.extend(zones::certificate_source(state, episode));
         facts.extend(zones::disconnected(state, observed));
+        facts.extend(uplink::hint(state, episode));
     }
-    facts.extend(uplink::hint(state, episode).filter(|_| is_present));
     let of_probers = observed.filter(|o| o.probers_bad > 0 && !o.from_job);
-    facts.extend(of_probers.into_iter().flat_map(where_seen));
+    let of_record = (!is_present).then_some(&story.failed_zones);
+    facts.extend(of_probers.into_iter().flat_map(|seen| zones::where_seen(seen, of_record)));
     facts.push(FactKind::Why.with(parts.why.clone()));
     if !is_outdated {
         facts.push(FactKind::Output.with(problem::output(evidence)));
@@ -235,6 +236,7 @@ fn from_evidence(
     facts.extend(finding.clone().map(|text| FactKind::Finding.with(text)));
     let headline = if is_present { parts.present.clone() } else { parts.in_the_past() };
     let elsewhere = if is_present { parts.elsewhere.as_str() } else { "" };
+    parts.add_kind(outage.filter(|_| !is_outdated));
     let runbook = own.get(RUNBOOK).filter(|_| !parts.next_step.is_empty());
     Words {
         summary: parts.summary(&headline)
@@ -294,20 +296,6 @@ fn from_stored_texts(episode: &EpisodeRecord, own: &mut BTreeMap<String, String>
     }
 }
 
-fn where_seen(observed: &Observed) -> [Fact; 2] {
-    [FactKind::SeenFrom.with(seen_from(observed)), FactKind::Target.with(observed.target.clone())]
-}
-
-/// Says how many of the assigned probers see the problem, and in which zones.
-fn seen_from(observed: &Observed) -> String {
-    let Observed { probers_bad, probers_assigned, zones, .. } = observed;
-    if *probers_assigned == 1 && zones.is_empty() {
-        return String::new();
-    }
-    let place = if zones.is_empty() { String::new() } else { format!(", in {}", zones.join(", ")) };
-    format!("{probers_bad} of {probers_assigned} probers{place}")
-}
-
 /// Rewrites the words about an open episode whose runs are good again, or missing.
 fn say_status(
     words: &mut Words,
@@ -342,7 +330,8 @@ fn say_status(
         Status::Recovered { since_us } => {
             (words.rollback, words.next_step) = (None, String::new());
             let since = clock::moment(state, zone, since_us);
-            let detail = format!("no failure since {since}, after a problem of {length}");
+            let absence = if outage.kind == Kind::Slow { "no slow run" } else { "no failure" };
+            let detail = format!("{absence} since {since}, after a problem of {length}");
             let consequence = "the alert resolves if the runs stay good";
             (format!("{subject} is recovering"), detail, consequence)
         }

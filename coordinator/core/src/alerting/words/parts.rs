@@ -4,6 +4,7 @@ use probity_proto::suggested;
 use probity_proto::v1::{Observed, Reason};
 
 use super::zones;
+use crate::alerting::outages::outage::{Kind, Outage, Status};
 
 /// The parts from which the words about a problem are put together. Empty parts are left out.
 #[derive(Debug, Default)]
@@ -47,6 +48,16 @@ impl Parts {
             self.elsewhere = format!(". It works from {}", zones::list(&observed.working_zones));
         }
         self
+    }
+
+    /// Adds the rate of scattered errors, unless the extent has one. When an outage has ended, the
+    /// counts of its failed and slow runs replace an extent that names only one kind.
+    pub(super) fn add_kind(&mut self, outage: Option<Outage>) {
+        let Some(outage) = outage else { return };
+        let was_mixed = outage.kind == Kind::FailedAndSlow && outage.status != Status::Failing;
+        if self.extent.is_empty() || was_mixed {
+            self.extent = outage.kind_text().unwrap_or_default();
+        }
     }
 
     /// What was broken.

@@ -16,7 +16,7 @@ use super::{clock, copies, doubt, down, overload, warning, zones};
 use crate::alerting::alerts::catalog::ALL_RECEIVERS;
 use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::built_in::blind::lacks_network;
-use crate::alerting::outages::outage::{self, Outage};
+use crate::alerting::outages::outage::{self, Kind, Outage};
 use crate::alerting::{AlertSource, HasSource};
 use crate::slo;
 use crate::slo::buckets::scaled;
@@ -46,7 +46,9 @@ pub fn subject(episode: &EpisodeRecord) -> String {
 
 /// Describes a problem as it was when its alert fired.
 pub(super) fn at_firing(episode: &EpisodeRecord, evidence: &AlertEvidence) -> Parts {
-    describe(episode, evidence, outage::as_stored(episode), None, LocalTime::UTC)
+    // The kind of the whole outage was not known yet.
+    let outage = outage::as_stored(episode).map(|outage| Outage { kind: Kind::Failed, ..outage });
+    describe(episode, evidence, outage, None, LocalTime::UTC)
 }
 
 /// Describes a problem. With a `state`, the parts are about its present. Without, they are about
@@ -332,7 +334,8 @@ fn burn(
     let outlook = doubt.or_else(|| budget(state?, episode, zone)).unwrap_or_default();
     let parts = Parts { extent, outlook, why, ..Parts::of_state(&b.service, problem) };
     if !probe.is_empty() {
-        return parts.pointing_at(probe, namespace, "the failed runs");
+        let shown = if problem == "slow" { "the slow runs" } else { "the failed runs" };
+        return parts.pointing_at(probe, namespace, shown);
     }
     let explain = format!("probity slo explain {} -n {namespace}", episode.slo);
     Parts { next_step: format!("`{explain}` shows the numbers"), ..parts }

@@ -126,6 +126,22 @@ pub(super) fn with_all_failed<'a>(
     evidence
 }
 
+/// Names the target, and the probers that see the problem. For a past problem, `failed` has the
+/// zones that failed at any time. If the probers lack one of them, their number is outdated too.
+pub(super) fn where_seen(observed: &Observed, failed: Option<&BTreeSet<String>>) -> [Fact; 2] {
+    let Observed { probers_bad, probers_assigned, zones, target, .. } = observed;
+    let named = failed.into_iter().flatten().filter(|zone| !zone.is_empty());
+    let all = Vec::from_iter(BTreeSet::from_iter(zones.iter().chain(named).cloned()));
+    let probers = format!("{probers_bad} of {probers_assigned} probers");
+    let text = match zones.len() {
+        0 if *probers_assigned == 1 => String::new(),
+        0 => probers,
+        known if known < all.len() => list(&all),
+        _ => format!("{probers}, in {}", zones.join(", ")),
+    };
+    [FactKind::SeenFrom.with(text), FactKind::Target.with(target.clone())]
+}
+
 /// Names the failing zones whose last results stand, because they have no prober now.
 pub(super) fn disconnected(state: &State, observed: Option<&Observed>) -> Option<Fact> {
     let mut zones = observed?.failing_zones.clone();

@@ -160,8 +160,8 @@ impl Why {
         self.main_alert()?.explanation.as_ref()
     }
 
-    /// The outage behind the status, or else that of the alert. Its trigger says what it counts.
-    fn outage(&self) -> Option<(&Outage, Option<&AlertTrigger>)> {
+    /// The outage behind the status, or else that of the alert.
+    fn outage(&self) -> Option<&Outage> {
         let alert = self.main_alert();
         // The outage of an alert can have begun before the check was last down.
         let goes_on = alert.and_then(|a| a.outage.as_ref()).is_some_and(|own| !own.is_over());
@@ -169,15 +169,14 @@ impl Why {
             && let Some(outage) = &health.outage
             && !(goes_on && *health.observed() == HealthState::Down)
         {
-            let is_slow = health.reason == Some(HealthReason::SlowRuns);
-            return Some((outage, is_slow.then_some(&AlertTrigger::SlowRuns)));
+            return Some(outage.as_ref());
         }
-        Some((alert?.outage.as_ref()?, alert?.trigger.as_ref()))
+        alert?.outage.as_ref()
     }
 
     /// Whether the row of the outage says what this line of the notification says.
     fn repeats_outage(&self, fact: &Fact) -> bool {
-        let Some((outage, _)) = self.outage() else { return false };
+        let Some(outage) = self.outage() else { return false };
         let trigger = self.main_alert().and_then(|alert| alert.trigger.as_ref());
         if fact.kind == FactKind::HowBad {
             return trigger.is_some_and(AlertTrigger::is_down_for);
@@ -194,7 +193,7 @@ impl Why {
         let position = facts.iter().position(|fact| fact.kind == FactKind::Why);
         let mut error = position.map(|at| facts.remove(at).text.clone());
         let mut response = words.and_then(|words| words.body_excerpt.clone());
-        let mut outage = self.outage().map(|(found, trigger)| describe_outage(found, trigger, now));
+        let mut outage = self.outage().map(|found| describe_outage(found, now));
         if let Some(run) = self.check.as_ref().and_then(|check| check.failure.as_ref()) {
             let message = run.message.clone().unwrap_or_else(|| run.reason.to_string());
             let peer = run.peer.as_ref().map(|peer| format!(" (from {peer})")).unwrap_or_default();

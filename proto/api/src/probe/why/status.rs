@@ -6,7 +6,6 @@ use super::block::CheckStep;
 use super::moments::{age, between, moment};
 use crate::health::evidence::{Outage, OutageState};
 use crate::health::status::{Health, HealthReason, HealthState};
-use crate::health::triggers::AlertTrigger;
 
 /// The headline, such as `shop is RECOVERING: no failure since 13:37:10 UTC (9 good runs)`.
 pub(super) fn describe_check(check: &CheckStep, now: &ZonedDateTime) -> String {
@@ -77,11 +76,7 @@ fn length(outage: &Outage) -> String {
 }
 
 /// When an outage began and ended, and how many runs of that time failed.
-pub(super) fn describe_outage(
-    outage: &Outage,
-    trigger: Option<&AlertTrigger>,
-    now: &ZonedDateTime,
-) -> String {
+pub(super) fn describe_outage(outage: &Outage, now: &ZonedDateTime) -> String {
     let start = moment(outage.started_at, now);
     let mut text = match outage.state {
         OutageState::Failing if outage.relapses == 0 => format!("since {start}"),
@@ -96,6 +91,6 @@ pub(super) fn describe_outage(
             format!("{start} to {} ({})", moment(outage.ended_at, now), length(outage))
         }
     };
-    text.extend(outage.describe_runs(trigger).map(|runs| format!(", {runs}")));
+    text.extend(outage.describe_runs().map(|runs| format!(", {runs}")));
     text
 }
