@@ -181,6 +181,23 @@ fn silence_holds_back_what_the_receiver_does_not_know() {
 }
 
 #[test]
+fn episode_records_the_start_and_the_end_of_its_silence() {
+    let mut alerting = Alerting::new(&[("page", "pager")]);
+    alerting.run(20, Reason::ConnectRefused);
+    let id = alerting.silence("shop/page", 1_000);
+    let from_us = alerting.world.time_us;
+    alerting.run(5, Reason::ConnectRefused);
+
+    let end = EndSilence { namespace: "default".to_owned(), id: id.clone() };
+    alerting.world.apply(Op::EndSilence(end));
+
+    let episode = alerting.world.state.episodes.iter().find(|episode| episode.rule == "page");
+    let mutings = episode.expect("an episode").mutings.iter();
+    let recorded = Vec::from_iter(mutings.map(|m| (&*m.name, &*m.reason, m.from_us, m.until_us)));
+    assert_eq!(recorded, [(&*id, "deploy", from_us, alerting.world.time_us)]);
+}
+
+#[test]
 fn notification_is_due_at_the_moment_when_the_silence_ends() {
     let mut alerting = Alerting::new(&[("page", "pager")]);
     alerting.silence("shop", 1_000);

@@ -1,7 +1,7 @@
 //! Builds the one timeline of an incident from its outage, the timelines of its alerts, and its
 //! notes. What happened to several alerts at once, such as an acknowledgement, is one entry.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use probity_api::{IncidentEvent, IncidentEventKind as Kind};
 use probity_core::State;
@@ -10,7 +10,9 @@ use probity_core::alerting::incidents::archive::PROBERS_BEFORE_US;
 use probity_core::alerting::outage::{self, Story};
 use probity_core::annotations::is_note;
 use probity_proto::times::duration;
-use probity_proto::v1::{AnnotationRecord, Ending, EpisodeEvent, EpisodeEventKind, EpisodeRecord};
+use probity_proto::v1::{
+    AnnotationRecord, Ending, EpisodeEvent, EpisodeEventKind, EpisodeRecord, Muting, MutingKind,
+};
 use probity_proto::zone;
 
 use crate::health::evidence::counts_runs;
@@ -57,6 +59,7 @@ pub(crate) fn of(state: &State, incident: &Incident<'_>) -> Vec<IncidentEvent> {
             }
         }
     }
+    entries.extend(of_mutings(incident));
     entries.extend(notes(state, &note_subjects(incident)).into_iter().map(of_note));
     let began_us = story.periods().first().map_or(from_us, |period| period.start_us);
     entries.extend(of_probers(state, began_us, until_us));
@@ -100,6 +103,42 @@ fn of_runs(incident: &Incident<'_>, story: &Story) -> Vec<IncidentEvent> {
             false => format!("{what} ended in a time without data, after at least {length}"),
         };
         entries.push(entry(good_us, Kind::Recovered, text));
+    }
+    entries
+}
+
+/// The start and the end of each silence and maintenance window, once for all alerts that it muted.
+fn of_mutings(incident: &Incident<'_>) -> Vec<IncidentEvent> {
+    let closed_us = incident.resolved_at_us().unwrap_or(i64::MAX);
+    let mut all = Vec::from_iter(
+        incident.own().flat_map(|e| e.mutings.iter().map(move |muting| (&e.namespace, muting))),
+    );
+    all.sort_by_key(|(_, muting)| muting.from_us);
+    let mut joined: BTreeMap<_, Vec<Muting>> = BTreeMap::new();
+    for (namespace, next) in all.into_iter().filter(|(_, muting)| muting.from_us <= closed_us) {
+        let times = joined.entry((namespace, next.kind, &next.name)).or_default();
+        match times.last_mut() {
+            Some(last) if last.until_us == 0 || next.from_us <= last.until_us => {
+                last.until_us = last.until_us.max(next.until_us);
+            }
+            Some(_) | None => times.push(next.clone()),
+        }
+    }
+    let mut entries = Vec::new();
+    for muting in joined.values().flatten() {
+        let Muting { name, actor, reason, .. } = muting;
+        let what = match muting.kind() {
+            MutingKind::Silence => format!("silence {name}"),
+            MutingKind::Maintenance => format!("maintenance window {name}"),
+        };
+        let whose = if actor.is_empty() { String::new() } else { format!(" of {actor}") };
+        let why = if reason.is_empty() { String::new() } else { format!(": {reason}") };
+        let muted = entry(muting.from_us, Kind::Muted, format!("muted by {what}{whose}{why}"));
+        entries.push(IncidentEvent { by: text(actor), ..muted });
+        if (1..=closed_us).contains(&muting.until_us) {
+            let sentence = format!("no longer muted by {what}");
+            entries.push(entry(muting.until_us, Kind::Unmuted, sentence));
+        }
     }
     entries
 }
@@ -227,6 +266,42 @@ mod tests {
 
             let recovered = timeline.iter().find(|entry| entry.kind == Kind::Recovered);
             assert_eq!(recovered.map(|entry| entry.at.as_second()), wanted);
+        }
+    }
+
+    #[test]
+    fn silence_of_several_alerts_has_one_start_and_one_end_also_in_the_archive() {
+        const S: i64 = 1_000_000;
+        let mut state = State::new();
+        for number in [1, 2] {
+            let muting = Muting {
+                name: "s-1".to_owned(),
+                actor: "anna".to_owned(),
+                reason: "deploy".to_owned(),
+                from_us: number as i64 * S,
+                until_us: 9 * S,
+                ..Muting::default()
+            };
+            let episode = EpisodeRecord {
+                id: format!("default/shop/page#{number}"),
+                number,
+                incident: 1,
+                resolved_at_us: 20 * S,
+                mutings: vec![muting],
+                ..EpisodeRecord::default()
+            };
+            let stored = prost::Message::encode_to_vec(&episode);
+            state.load(EpisodeRecord::TABLE, &episode.id, &stored).expect("an episode");
+        }
+        let parts = incidents::archive::pack(&state, state.episodes.iter());
+        let archived = incidents::archive::open(state.meta(), &parts);
+
+        for state in [&state, &archived] {
+            let timeline = of(state, &incidents::all(state)[&1]);
+
+            let said = Vec::from_iter(timeline.iter().map(|e| (e.at.as_second(), e.text.as_str())));
+            let start = (1, "muted by silence s-1 of anna: deploy");
+            assert_eq!(said, [start, (9, "no longer muted by silence s-1")]);
         }
     }
 

@@ -113,6 +113,8 @@ rules! {
     QueuedAlertsArrive = 8;
     /// A closed outage is stored, and the records that leave a full table move to the archive.
     Archive = 8;
+    /// An episode records the silences and maintenance windows that apply to it.
+    MutingsRecorded = 8;
     /// A lasting recurrence gets a new key, also if it began in the first minute of the old one.
     EarlyRecurrencesPage = 8;
     /// A renamed probe or SLO keeps its records, and a deleted one stays in the reports.

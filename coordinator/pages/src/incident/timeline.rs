@@ -14,8 +14,8 @@ const BEFORE_S: i64 = 3_600;
 
 /// An entry that begins with the name of a person, an alert or a receiver keeps its spelling.
 fn sentence(event: &IncidentEvent) -> String {
-    use IncidentEventKind::{Began, Escalated, Prober, Recovered, Reminded};
-    match [Began, Recovered, Reminded, Escalated, Prober].contains(&event.kind) {
+    use IncidentEventKind::{Began, Escalated, Muted, Prober, Recovered, Reminded, Unmuted};
+    match [Began, Recovered, Reminded, Escalated, Prober, Muted, Unmuted].contains(&event.kind) {
         true => capitalized(&text(&event.text)),
         false => text(&event.text),
     }

@@ -121,6 +121,10 @@ words! {
         Acknowledged = "acknowledged",
         /// A user withdrew the acknowledgement.
         Unacknowledged = "unacknowledged",
+        /// A silence or a maintenance window began to mute alerts of the incident.
+        Muted = "muted",
+        /// It no longer mutes them.
+        Unmuted = "unmuted",
         /// A user wrote a note.
         Note = "note",
         /// A prober came or went, or its health changed.

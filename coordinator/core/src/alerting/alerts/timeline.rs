@@ -11,6 +11,9 @@ use crate::table::pair_key;
 /// The most entries of a timeline. An alert that comes and goes for days loses those in the middle.
 const EVENTS_KEPT: usize = 64;
 
+/// An episode records this many silences and maintenance windows. It then loses the oldest ended.
+const MUTINGS_KEPT: usize = 32;
+
 /// An entry that needs no details.
 pub(crate) fn event(at_us: i64, kind: EpisodeEventKind) -> EpisodeEvent {
     EpisodeEvent { at_us, kind: kind as i32, ..EpisodeEvent::default() }
@@ -48,6 +51,33 @@ pub(crate) fn note(state: &mut State, id: &str, event: EpisodeEvent) {
     }
     let place = episode.timeline.partition_point(|earlier| earlier.at_us <= event.at_us);
     episode.timeline.insert(place, event);
+}
+
+/// Records that exactly these silences and maintenance windows apply to the episode `id` now.
+pub(crate) fn note_mutings(state: &mut State, id: &str, active: Vec<Muting>) {
+    let Some(episode) = state.episodes.get(id) else { return };
+    let is_same = |a: &Muting, b: &Muting| a.kind == b.kind && a.name == b.name;
+    let mut all = episode.mutings.clone();
+    for known in all.iter_mut().filter(|known| known.until_us == 0) {
+        if !active.iter().any(|muting| is_same(known, muting)) {
+            known.until_us = state.now();
+        }
+    }
+    for muting in active {
+        if all.iter().any(|known| known.until_us == 0 && is_same(known, &muting)) {
+            continue;
+        }
+        if all.len() >= MUTINGS_KEPT {
+            let Some(oldest) = all.iter().position(|known| known.until_us != 0) else { break };
+            all.remove(oldest);
+        }
+        all.push(muting);
+    }
+    if all != episode.mutings
+        && let Some(episode) = episodes_mut(state).get_mut(id)
+    {
+        episode.mutings = all;
+    }
 }
 
 /// Records an attempt to notify a receiver, if the receiver thereby learned that the alert fires or

@@ -12,17 +12,18 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use probity_proto::text::shorten;
 use probity_proto::v1::*;
 use probity_proto::{key, severity};
 
-use crate::alerting::alerts::decisions;
 use crate::alerting::alerts::scope::Scope;
+use crate::alerting::alerts::{decisions, timeline};
 use crate::alerting::conditions::rehearsals;
 use crate::alerting::muting::{after_maintenance, dependents, silences, stop};
 use crate::alerting::outages::ending;
 use crate::alerting::{AlertSource, HasSource, outbox};
 use crate::maintenance;
-use crate::state::State;
+use crate::state::{Rule, State};
 use crate::table::Key;
 
 /// Why notifications are held back.
@@ -249,12 +250,36 @@ pub(crate) fn update(state: &mut State, scope: &Scope) {
 /// a notification would come too late.
 fn note_hold(state: &mut State, id: &str) {
     let Some(episode) = state.episodes.get(id) else { return };
-    let is_held = episode.cooling_since_us != 0 || !of_episode(state, episode).is_empty();
+    let holds = of_episode(state, episode);
+    let is_held = episode.cooling_since_us != 0 || !holds.is_empty();
     if is_held && !episode.held {
         decisions::hold(state, id);
     } else if !is_held && (episode.held || episode.routed_at_us == 0) {
         decisions::release(state, id);
     }
+    if state.follows(Rule::MutingsRecorded) {
+        let active = Vec::from_iter(holds.into_iter().filter_map(|h| muting(h, state.now())));
+        timeline::note_mutings(state, id, active);
+    }
+}
+
+/// The record of a silence or a maintenance window that applies from `from_us` on.
+fn muting(hold: Hold, from_us: i64) -> Option<Muting> {
+    /// One silence can apply to thousands of episodes, and each stores its reason.
+    const REASON_CHARS_MAX: usize = 200;
+    let (kind, name, actor, reason) = match hold {
+        Hold::Silence { id, actor, reason, .. } => (MutingKind::Silence, id, actor, reason),
+        Hold::Maintenance { name, reason, .. } => {
+            (MutingKind::Maintenance, name, String::new(), reason)
+        }
+        Hold::AfterMaintenance
+        | Hold::Recovering
+        | Hold::GameDay(_)
+        | Hold::Stop { .. }
+        | Hold::Page { .. } => return None,
+    };
+    let reason = shorten(&reason, REASON_CHARS_MAX);
+    Some(Muting { kind: kind as i32, name, actor, reason, from_us, until_us: 0 })
 }
 
 /// Whether an alert needs a person at once.
