@@ -4,6 +4,7 @@
 use std::fmt::Display;
 
 use jiff::Timestamp;
+use probity_api::{Health, HealthState, Verdict};
 use probity_proto::percent;
 pub(crate) use probity_proto::times::compact as seconds;
 use serde_json::Value;
@@ -65,6 +66,17 @@ fn whole_seconds_since(then: Timestamp) -> Option<f64> {
 /// The time that has passed since `then`, or `now` within the first second.
 pub(crate) fn age(then: impl Into<Option<Timestamp>>) -> String {
     optional(&then.into().map(|then| whole_seconds_since(then).map_or("now".to_owned(), seconds)))
+}
+
+/// A verdict with its age. That of "down" is the age of the status, which an edit does not reset.
+pub(crate) fn verdict_age(verdict: &Verdict, since: Option<Timestamp>, health: &Health) -> String {
+    if *verdict != Verdict::Down {
+        return format!("{verdict} for {}", age(since));
+    }
+    if *health.observed() != HealthState::Down {
+        return "last voted down".to_owned();
+    }
+    format!("{verdict} for {}", age(health.since.or(since)))
 }
 
 /// Like [`age`], for a sentence that goes on with "ago": the first second is `0 s`.

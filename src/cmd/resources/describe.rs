@@ -21,7 +21,8 @@ use crate::cmd::alerts::incident;
 use crate::cmd::shared::why;
 use crate::cmd::slo;
 use crate::render::cells::{
-    age, cell, date_time, duration, joined, optional, pairs, time_since, written, yes_no, zone,
+    age, cell, date_time, duration, joined, optional, pairs, time_since, verdict_age, written,
+    yes_no, zone,
 };
 use crate::render::gameday::terminal::report_lines;
 use crate::render::output::{Column, Line, Table, print_err, print_json, print_lines, print_yaml};
@@ -241,7 +242,7 @@ fn probe(item: &Object<Probe>) -> Vec<Line> {
     }
     rows.extend([
         ("labels", pairs(item.metadata.labels.iter().flatten())),
-        ("verdict", format!("{} for {}", status.verdict, age(status.since))),
+        ("verdict", verdict_age(&status.verdict, status.since, &status.health)),
         ("runs", account(&status.runs)),
     ]);
     let mut lines = head(&item.metadata, &rows);
@@ -262,8 +263,8 @@ fn probe(item: &Object<Probe>) -> Vec<Line> {
             continue;
         }
         lines.push(Line::default());
-        let (name, target, verdict) = (&check.check, cell(&check.target), &check.verdict);
-        lines.push(format!("{name}  {target}  {verdict} for {}", age(check.since)).into());
+        let verdict = verdict_age(&check.verdict, check.since, &check.health);
+        lines.push(format!("{}  {}  {verdict}", check.check, cell(&check.target)).into());
         if let Some(why) = &check.nobody {
             lines.push(format!("  no prober runs it: {why}").into());
             continue;
@@ -354,13 +355,16 @@ fn sample(check: &Check) -> Vec<String> {
     let worst = runs.max_by_key(|(_, run)| (run.reason != probity_api::Outcome::GOOD, run.at));
     let Some((prober, run)) = worst else { return Vec::new() };
     let mut lines = vec![format!(
-        "  a run: {} ago from {prober} to {}, {} in {}, trace {}",
+        "  a run: {} ago from {prober} to {}, {} in {}",
         time_since(run.at),
         optional(&run.peer),
         run.reason,
-        duration(run.duration_seconds),
-        optional(&run.trace_id)
+        duration(run.duration_seconds)
     )];
+    // Only a sample of the good runs is exported.
+    if run.reason != probity_api::Outcome::GOOD {
+        lines[0].extend(run.trace_id.iter().map(|id| format!(", trace {}", cell(id))));
+    }
     if !run.phases.is_empty() {
         let phases =
             run.phases.iter().map(|p| format!("{} {}", p.name, duration(p.duration_seconds)));

@@ -11,7 +11,10 @@ use probity_proto::reason::Class;
 use probity_proto::v1::{CheckRecord, Reason, Verdict};
 use probity_proto::zone;
 
-use super::state::{Alerted, Assessor, counted_votes, failing_votes, find_cover, has_prober};
+use super::state::{
+    Alerted, Assessor, counted_votes, failing_votes, find_cover, has_prober,
+    zones_lost_while_failing,
+};
 use super::{evidence, triggers};
 use crate::fleet::zones::names;
 use crate::read::convert::time;
@@ -24,14 +27,7 @@ pub(crate) fn describe(assessor: &mut Assessor, state: &State, check: &CheckReco
         HealthState::Down => add_failure(&mut health, assessor, state, check),
         HealthState::Degraded => add_degradation(&mut health, assessor, state, check),
         HealthState::Recovering => add_recovery(&mut health, assessor, state, check),
-        HealthState::NoData => {
-            let is_placed = has_prober(state, check);
-            health.reason =
-                Some(if is_placed { HealthReason::MissingRuns } else { HealthReason::NoProber });
-            if check.verdict() == Verdict::Unknown {
-                health.since = time(check.verdict_since_us);
-            }
-        }
+        HealthState::NoData => add_absence(&mut health, state, check),
         HealthState::Up if check.verdict() == Verdict::Up => {
             // The verdict can date from the recovery of another zone.
             let down = history::down_times(state, check).zones.into_values().flatten();
@@ -53,6 +49,22 @@ pub(crate) fn describe(assessor: &mut Assessor, state: &State, check: &CheckReco
         health.until = cover.until_us.and_then(time);
     }
     health
+}
+
+fn add_absence(health: &mut Health, state: &State, check: &CheckRecord) {
+    let is_placed = has_prober(state, check);
+    health.reason =
+        Some(if is_placed { HealthReason::MissingRuns } else { HealthReason::NoProber });
+    if check.verdict() == Verdict::Unknown {
+        health.since = time(check.verdict_since_us);
+    }
+    let lost = zones_lost_while_failing(state, check);
+    let ends_us = lost.iter().filter_map(|z| history::last_bad_of_zone_us(state, check, z.zone));
+    health.last_failure_at = ends_us.max().and_then(time);
+    health.since = health.last_failure_at.or(health.since);
+    if check.verdict() != Verdict::Unknown {
+        health.unknown_zones = lost.iter().map(|zone| zone.zone.to_owned()).collect();
+    }
 }
 
 fn add_outage(health: &mut Health, alert: &Alerted<'_>) {
@@ -92,7 +104,7 @@ fn add_degradation(
         health.since = time(alert.outage.start_us);
         add_outage(health, alert);
         let trigger = triggers::of(alert.episode);
-        if is_slow(alert) {
+        if alert.is_slow() {
             health.reason = Some(HealthReason::SlowRuns);
             zones.clear();
         } else if trigger == Some(AlertTrigger::RecurringFailures)
@@ -149,13 +161,13 @@ fn add_recovery(health: &mut Health, assessor: &mut Assessor, state: &State, che
     // A vote begins anew when its prober returns.
     let failed_us = failed_us.max(history::last_bad_us(state, &check.check)).unwrap_or(0);
     // An alert on all targets also counts the failures of the others.
-    let is_own = check.target_key.is_empty() || failed_us == 0 || is_slow(latest);
+    let is_own = check.target_key.is_empty() || failed_us == 0 || latest.is_slow();
     let last_us = if is_own { latest.last_bad_us.max(failed_us) } else { failed_us };
     health.last_failure_at = time(last_us);
     // Notifications date a recovery from its first good run.
     let good_us = latest.outage.good_us.filter(|_| last_us == latest.outage.last_bad_us);
     health.since = time(good_us.unwrap_or(last_us));
-    let is_slow = is_slow(latest) && failed_us < latest.last_bad_us;
+    let is_slow = latest.is_slow() && failed_us < latest.last_bad_us;
     health.reason = Some(if is_slow { HealthReason::SlowRuns } else { HealthReason::FailedRuns });
     // An alert on all targets closes with the last of them, which the probe's status covers.
     let is_last = |alert: &&Alerted<'_>| alert.last_bad_us == alert.outage.last_bad_us;
@@ -163,13 +175,9 @@ fn add_recovery(health: &mut Health, assessor: &mut Assessor, state: &State, che
     health.until = ends.max().and_then(time);
 }
 
-fn is_slow(alert: &Alerted<'_>) -> bool {
-    triggers::of(alert.episode).is_some_and(|trigger| trigger.is_slow())
-}
-
-/// Sorts the zones that count. Those in `failing` fail, and so do those whose vote says so.
+/// Sorts the zones that count. Those in `failing` fail, and so do those that are down.
 fn add_zones(health: &mut Health, state: &State, check: &CheckRecord, failing: &BTreeSet<String>) {
-    let mut zones = view::of_check(state, check);
+    let mut zones = history::current_zones(state, check);
     zones.retain(|zone| zone.counts);
     let began_us = zones.iter().filter_map(|zone| zone.failing_since_us).max();
     if began_us.is_none() && failing.is_empty() {
@@ -177,14 +185,14 @@ fn add_zones(health: &mut Health, state: &State, check: &CheckRecord, failing: &
     }
     for zone in zones {
         let result = zone.newest.filter(|run| run.last_reason().class() != Class::Missed);
-        let has_worked = result.is_none_or(|run| {
+        let has_worked = result.map_or(zone.failing_since_us.is_none(), |run| {
             run.last_reason() == Reason::Good && run.last_at_us > began_us.unwrap_or(0)
         });
         // An edit keeps only the votes of failing zones, and the others have no result yet.
         let is_edited = check.verdict_before_edit() != Verdict::Unknown;
         let awaits_vote = zone.condition == Condition::Unknown && (is_edited || result.is_some());
         let is_working = has_worked && (zone.condition == Condition::Up || awaits_vote);
-        let list = if zone.failing_since_us.is_some() || failing.contains(zone.zone) {
+        let list = if zone.condition == Condition::Down || failing.contains(zone.zone) {
             &mut health.failing_zones
         } else if is_working {
             &mut health.working_zones

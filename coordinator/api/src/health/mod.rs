@@ -6,6 +6,7 @@
 //! | Paused | a maintenance window pauses its runs |
 //! | Maintenance | one of the next four rows matches, and a window suppresses its notifications |
 //! | Pending, No data | it has no verdict yet, or no longer; an edit keeps the verdict |
+//! | No data, Recovering | its failing zones have no recent result, or a good one after a gap |
 //! | Down | its verdict is "down" |
 //! | Degraded | a zone or the latest run of a prober fails, or the outage of an alert goes on |
 //! | Recovering | an alert or a page about its bad or slow runs is still open |

@@ -69,7 +69,8 @@ impl Parts {
             }
             HealthState::Degraded => {
                 let health = self.describe(assessor, state, check);
-                if health.reason == Some(HealthReason::BrokenPath) || has_failing_zone(check) {
+                if health.reason == Some(HealthReason::BrokenPath) || has_failing_zone(state, check)
+                {
                     self.add_degraded(&health.failing_zones);
                 } else if is_paging(assessor, state, check) {
                     self.add_degraded(&[]);

@@ -8,11 +8,13 @@ use probity_core::alerting::dependents;
 use probity_core::alerting::open::{self, OpenAlert};
 use probity_core::alerting::outage::{self, Outage, Status};
 use probity_core::checks::prober_state;
+use probity_core::checks::zones::view::{Condition, ZoneView};
 use probity_core::{State, assign, history, maintenance, pair_key, pair_prefix, resource_key};
 use probity_proto::ResourceKind;
 use probity_proto::reason::Class;
 use probity_proto::v1::*;
 
+use super::triggers;
 use crate::read::incremental::{StateReader, fold};
 
 /// The checks for which some prober is failing or down. One pass over the votes is much faster than
@@ -48,6 +50,12 @@ pub(super) struct Alerted<'a> {
     pub(super) last_bad_us: i64,
 }
 
+impl Alerted<'_> {
+    pub(super) fn is_slow(&self) -> bool {
+        triggers::of(self.episode).is_some_and(|trigger| trigger.is_slow())
+    }
+}
+
 impl Assessor {
     /// An assessor for all checks.
     pub(crate) fn with(doubted: BTreeSet<String>) -> Assessor {
@@ -64,7 +72,12 @@ impl Assessor {
         if maintenance::pause_of_check(state, check).is_some() {
             return HealthState::Paused;
         }
-        match kept_verdict(state, check) {
+        let verdict = kept_verdict(state, check);
+        if verdict != Verdict::Unknown && has_failing_vote(check) && !has_failing_zone(state, check)
+        {
+            return self.with_old_votes(state, check);
+        }
+        match verdict {
             // The votes count anew after an edit, but the alerts know all runs.
             Verdict::Down
                 if check.verdict() != Verdict::Down && history::works_again(state, check) =>
@@ -78,8 +91,23 @@ impl Assessor {
             {
                 HealthState::Degraded
             }
-            Verdict::Up if has_failing_zone(check) => HealthState::Degraded,
+            Verdict::Up if has_failing_vote(check) => HealthState::Degraded,
             Verdict::Up => self.worst_alert(state, check).map_or(HealthState::Up, |a| a.state),
+        }
+    }
+
+    /// The status of a check whose failing zones have no recent bad run.
+    fn with_old_votes(&mut self, state: &State, check: &CheckRecord) -> HealthState {
+        let is_slow = |alert: &Alerted<'_>| alert.state == HealthState::Degraded && alert.is_slow();
+        if failing_votes(state, check).next().is_some()
+            || self.alerts(state, check).iter().any(is_slow)
+        {
+            return HealthState::Degraded;
+        }
+        if zones_lost_while_failing(state, check).is_empty() {
+            HealthState::Recovering
+        } else {
+            HealthState::NoData
         }
     }
 
@@ -130,7 +158,7 @@ impl Assessor {
                     HealthState::Recovering
                 }
                 Status::Failing => HealthState::Degraded,
-                Status::Unknown if has_failing_zone(check) => HealthState::Degraded,
+                Status::Unknown if has_failing_zone(state, check) => HealthState::Degraded,
                 Status::Unknown => HealthState::NoData,
                 Status::Recovered { .. } | Status::Ended => HealthState::Recovering,
             };
@@ -149,7 +177,7 @@ pub(super) fn kept_verdict(state: &State, check: &CheckRecord) -> Verdict {
     // Scattered errors in one zone can delay that verdict long after the failing zones recovered.
     let mut zones = check.zones.iter().flat_map(|zones| &zones.all);
     let has_recovered =
-        zones.any(|zone| zone.vote() == ZoneVote::Works) && !has_failing_zone(check);
+        zones.any(|zone| zone.vote() == ZoneVote::Works) && !has_failing_vote(check);
     match check.verdict_before_edit() {
         Verdict::Down if has_recovered => Verdict::Up,
         before @ (Verdict::Down | Verdict::Up | Verdict::Unknown) => before,
@@ -160,9 +188,33 @@ pub(super) fn has_prober(state: &State, check: &CheckRecord) -> bool {
     assign::of_check(state, &check.check).any(|a| a.until_us == 0)
 }
 
-/// A zone keeps its failure through an edit, and if it falls silent.
-pub(super) fn has_failing_zone(check: &CheckRecord) -> bool {
+/// A zone keeps its failing vote through an edit, and if it falls silent.
+fn has_failing_vote(check: &CheckRecord) -> bool {
     check.zones.iter().flat_map(|zones| &zones.all).any(|zone| zone.failing_since_us != 0)
+}
+
+/// Whether the recent runs of a zone fail.
+pub(super) fn has_failing_zone(state: &State, check: &CheckRecord) -> bool {
+    has_failing_vote(check)
+        && history::current_zones(state, check).iter().any(|z| z.condition == Condition::Down)
+}
+
+/// The zones that were failing, and have no recent result.
+pub(super) fn zones_lost_while_failing<'a>(
+    state: &'a State,
+    check: &'a CheckRecord,
+) -> Vec<ZoneView<'a>> {
+    let is_result = |run: &VoterRecord| {
+        run.last_reason().class() != Class::Missed
+            && history::is_recent(state, check, run.last_at_us)
+    };
+    let mut zones = history::current_zones(state, check);
+    zones.retain(|zone| {
+        zone.failing_since_us.is_some()
+            && zone.condition != Condition::Down
+            && !zone.newest.is_some_and(is_result)
+    });
+    zones
 }
 
 /// The votes of the healthy probers whose runs count. A job has a vote, but no prober's record.
@@ -176,12 +228,15 @@ pub(super) fn counted_votes<'a>(
         .filter_map(|a| state.voters.get(&pair_key(&a.check, &a.prober)))
 }
 
-/// The counted votes whose latest run is bad.
+/// The counted votes whose latest run is bad and recent.
 pub(super) fn failing_votes<'a>(
     state: &'a State,
     check: &'a CheckRecord,
 ) -> impl Iterator<Item = &'a VoterRecord> {
-    counted_votes(state, check).filter(|voter| voter.last_reason().class() == Class::Bad)
+    counted_votes(state, check).filter(move |voter| {
+        voter.last_reason().class() == Class::Bad
+            && history::is_recent(state, check, voter.last_at_us)
+    })
 }
 
 /// A maintenance window that takes the place of a check's observed status.

@@ -272,6 +272,32 @@ fn service_stays_degraded_when_its_working_zone_falls_silent() {
 }
 
 #[test]
+fn vote_of_a_silent_zone_is_neither_a_failure_nor_a_recovery() {
+    for zones in [&["ams", "fra"][..], &["ams", "fra", "lon"]] {
+        let mut lab = Lab::new(zones, &[""]);
+        lab.run("....xxxxxx", "fra");
+
+        lab.apply(Op::FleetChange(FleetChange { left: vec!["fra".into()], ..Default::default() }));
+
+        let health = lab.health();
+        assert_eq!((health.state, lab.public()), (HealthState::NoData, HealthState::NoData));
+        assert!(health.failing_zones.is_empty(), "{:?}", health.failing_zones);
+        assert!(lab.explain().contains("; it was failing then"), "{}", lab.explain());
+    }
+}
+
+#[test]
+fn vote_from_before_a_gap_is_not_a_present_failure() {
+    let mut lab = Lab::new(&["ams", "fra"], &[""]);
+    lab.run("....xxxxxx", "");
+
+    lab.time_us += 12 * INTERVAL_US;
+    lab.apply(Op::Tick(Tick {}));
+
+    assert_eq!((lab.health().state, lab.public()), (HealthState::NoData, HealthState::NoData));
+}
+
+#[test]
 fn edited_probe_stays_down_until_its_next_verdict() {
     let mut lab = Lab::new(&["ams", "fra"], &[""]);
     lab.run("....xxxxxx", "");

@@ -102,6 +102,9 @@ impl Seen {
                     self.blocked.add(|| blocked(check, reason));
                 }
             }
+            Verdict::Down if self.assessor.observe(state, check) != HealthState::Down => {
+                self.unknown += 1;
+            }
             Verdict::Down => {
                 self.down += 1;
                 if alerting::is_standby(state, check) {

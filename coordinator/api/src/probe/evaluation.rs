@@ -5,7 +5,7 @@ use std::ops::Range;
 use probity_api as wire;
 use probity_core::State;
 use probity_core::checks::recent_runs::{self, Origin, Outcome, Run, ZoneRuns};
-use probity_core::checks::zones::view::{self, ZoneView};
+use probity_core::checks::zones::view::ZoneView;
 use probity_core::history::{self, DownTimes};
 use probity_core::verdict::{self, Explanation, Unit};
 use probity_proto::v1::CheckRecord;
@@ -25,7 +25,7 @@ pub(crate) fn summary(state: &State, check: &CheckRecord) -> wire::Evaluation {
 
 /// Adds the runs and failing periods, which are several times larger than the rest of a check.
 pub(crate) fn with_runs(state: &State, check: &CheckRecord) -> wire::Evaluation {
-    let views = view::of_check(state, check);
+    let views = history::current_zones(state, check);
     let down = history::down_times(state, check);
     let zones =
         recent_runs::of_zones(state, check).into_iter().map(|runs| zone(runs, &views, &down));

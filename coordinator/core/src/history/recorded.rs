@@ -51,7 +51,10 @@ pub(crate) struct Recorded {
     pub(crate) complete_from_us: i64,
 }
 
-fn all_streaks<'a>(state: &'a State, check: &str) -> impl Iterator<Item = Streak<'a>> + use<'a> {
+pub(super) fn all_streaks<'a>(
+    state: &'a State,
+    check: &str,
+) -> impl Iterator<Item = Streak<'a>> + use<'a> {
     let past = state.past_runs.get(check).map_or(&[][..], |record| &record.streaks);
     let latest = state.open_history.get(check).map(|record| Latest::read(&record.timeline));
     streaks::read(past).chain(latest.unwrap_or_default().streaks)

@@ -27,7 +27,8 @@ pub struct Health {
     /// When the state began, if that is known. With `recovering`: since when no run has failed.
     #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
     pub since: Option<Timestamp>,
-    /// With `recovering`: the last bad or slow run.
+    /// With `recovering`: the last bad or slow run. With `no data`: the last run of the zones that
+    /// were failing when their results stopped.
     #[serde(default, with = "OptionalTime", skip_serializing_if = "Option::is_none")]
     pub last_failure_at: Option<Timestamp>,
     /// With `paused` and `maintenance`: the end of the window. With `recovering`: the earliest time
@@ -43,7 +44,8 @@ pub struct Health {
     /// With `failingZones`: the zones that have had a good run since these began to fail.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub working_zones: Vec<String>,
-    /// With `failingZones`: the zones that are not known to fail or to work.
+    /// With `failingZones`: the zones that are not known to fail or to work. With `no data`: the
+    /// zones that were failing when their results stopped, if others still report.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unknown_zones: Vec<String>,
     /// The zones that fail, but do not count, because the check has never worked there.
@@ -63,11 +65,11 @@ pub struct Health {
 words! {
     /// The status of a check or a probe, from worst to best.
     HealthState {
-        /// The verdict is `down`.
+        /// The verdict is `down`, and recent runs fail.
         Down = "down",
         /// The verdict is not `down`, but some of the latest runs or zones fail, or are slow.
         Degraded = "degraded",
-        /// There are no recent results.
+        /// There are no recent results, or none from the zones that were failing.
         NoData = "no data",
         /// The target is not known to work, and a maintenance window suppresses its notifications.
         Maintenance = "maintenance",
@@ -167,6 +169,16 @@ impl Health {
             Some(_) | None => "the latest run failed",
         };
         self.place().map_or_else(|| problem.to_owned(), |place| format!("{problem} {place}"))
+    }
+
+    /// With `no data`: what is known of the time before, such as `it was failing then in fra`.
+    pub fn earlier_failure(&self) -> Option<String> {
+        self.last_failure_at?;
+        let mut text = "it was failing then".to_owned();
+        if !self.unknown_zones.is_empty() {
+            text += &format!(" in {}, and other zones report", list_zones(&self.unknown_zones));
+        }
+        Some(text)
     }
 
     /// With `recovering`: what has not happened since `since`.

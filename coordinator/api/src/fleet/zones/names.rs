@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use probity_core::State;
-use probity_core::checks::zones::view::{self, ZoneView};
+use probity_core::checks::zones::view::{Condition, ZoneView};
+use probity_core::{State, history};
 use probity_proto::v1::{CheckRecord, ProberRecord};
 use probity_proto::zone;
 
@@ -35,10 +35,10 @@ pub fn failing_pools(
 ) -> Option<Vec<String>> {
     check.zones.as_ref()?;
     probers.iter().find_map(|name| pool(state.probers.get(name)?))?;
-    Some(failing(&view::of_check(state, check)))
+    Some(failing(&history::current_zones(state, check)))
 }
 
 fn failing(zones: &[ZoneView<'_>]) -> Vec<String> {
-    let failing = zones.iter().filter(|zone| zone.counts && zone.failing_since_us.is_some());
+    let failing = zones.iter().filter(|zone| zone.counts && zone.condition == Condition::Down);
     failing.map(|zone| zone.zone.to_owned()).collect()
 }

@@ -119,7 +119,7 @@ pub fn in_time_zone(state: &State, episode: &EpisodeRecord, zone: LocalTime<'_>)
         words.next_step_probe = None;
     }
     if let Some(outage) = outage {
-        say_status(&mut words, episode, &outage, &unrecovered, state, zone);
+        say_status(&mut words, episode, &outage, &story, state, zone);
     }
     if words.summary.trim().is_empty() {
         words.summary = format!("{}/{}", episode.slo, episode.rule);
@@ -301,7 +301,7 @@ fn say_status(
     words: &mut Words,
     episode: &EpisodeRecord,
     outage: &Outage,
-    unrecovered: &[String],
+    story: &Story,
     state: &State,
     zone: LocalTime<'_>,
 ) {
@@ -310,7 +310,9 @@ fn say_status(
     let has_runs = !matches!(fired, Some(Problem::Burn(burn)) if burn.probe.is_empty());
     let observed = episode.evidence.as_ref().and_then(|evidence| evidence.observed.as_ref());
     let is_regional = observed.is_some_and(|observed| !observed.failing_zones.is_empty());
-    let silent = if is_regional { zones::list(unrecovered) } else { String::new() };
+    let unrecovered = Vec::from_iter(story.unrecovered_zones.iter().cloned());
+    let has_others = is_regional || story.failed_zones.len() > unrecovered.len();
+    let silent = if has_others { zones::list(&unrecovered) } else { String::new() };
     let (headline, detail, consequence) = match outage.status {
         Status::Failing if seems_over(episode, outage) => {
             let last = clock::moment(state, zone, outage.last_bad_us);

@@ -14,7 +14,7 @@ use crate::probe::run_details::{failure, newest_bad};
 use crate::ui::charts::Tally;
 use crate::ui::shell::{Site, probe_path};
 use crate::ui::times::{Now, ago, moment};
-use crate::ui::words::{capitalized, duration, percent, text};
+use crate::ui::words::{capitalized, duration, names, percent, text};
 
 /// Longer names and notes are cut, so that the page stays small.
 const TEXT_CHARS_MAX: usize = 120;
@@ -96,6 +96,10 @@ fn note(probe: &ProbeRow, health: &Health, now: Now<'_>) -> String {
         HealthState::Degraded => degradation(probe, health),
         HealthState::Recovering => capitalized(&recovery(health, now)),
         HealthState::NoData if probe.targets == 0 => "No targets".to_owned(),
+        HealthState::NoData if !health.unknown_zones.is_empty() => {
+            let zones = health.unknown_zones.iter().map(|name| probity_proto::zone::shown(name));
+            format!("No results of {}, where it was failing", names(zones))
+        }
         HealthState::NoData => missing_data(&probe.check, now),
         HealthState::Maintenance
         | HealthState::Pending

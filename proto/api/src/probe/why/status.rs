@@ -19,7 +19,10 @@ pub(super) fn describe_check(check: &CheckStep, now: &ZonedDateTime) -> String {
         HealthState::Down => describe_failure(health, now),
         HealthState::Degraded => format!("is DEGRADED: {}", health.degradation()),
         HealthState::Recovering => describe_recovery(health, now),
-        HealthState::NoData => format!("has NO DATA{}", since(health, now)),
+        HealthState::NoData => {
+            let earlier = health.earlier_failure().map(|text| format!("; {text}"));
+            format!("has NO DATA{}{}", since(health, now), earlier.unwrap_or_default())
+        }
         HealthState::Up => format!("is UP{}", since(health, now)),
         HealthState::Pending => "is PENDING: it waits for its first verdict".to_owned(),
         HealthState::Paused => format!("is PAUSED{until}"),
