@@ -223,51 +223,80 @@ pub fn hold<'a>(state: &'a State, episode: &EpisodeRecord) -> Option<&'a Mainten
     holds.map(|(window, _)| window).max_by_key(|window| window.end_us)
 }
 
-/// Returns the slots that maintenance excludes from the budget of an SLO, in order and without
-/// overlaps. What counts is when a slot was due, not when it was reported.
+/// Which windows a caller asks about.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Windows {
+    All,
+    /// Those that exclude their runs from error budgets.
+    Excluding,
+}
+
+/// Returns the windows of a namespace that have begun, and end after `from_us`.
+fn begun_after<'a>(
+    state: &'a State,
+    namespace: &str,
+    from_us: i64,
+    which: Windows,
+) -> impl Iterator<Item = (&'a MaintenanceWindowRecord, &'a MaintenanceSpec)> {
+    let keys = state.index.windows.begun_after(namespace, from_us);
+    let windows = keys.filter_map(|key| state.maintenance_windows.get(key));
+    let windows = windows.filter_map(|window| Some((window, window.spec.as_ref()?)));
+    windows.filter(move |(_, spec)| which == Windows::All || spec.exclude_budget)
+}
+
+/// Returns the slots that maintenance excludes from the budget of an SLO.
 pub(crate) fn excluded_slots(
     state: &State,
     slo: &Resource,
     span: &SlotSpan<'_>,
 ) -> Vec<Range<u64>> {
+    slots_in(state, slo, span, Windows::Excluding)
+}
+
+/// Returns the slots in the windows of a probe or an SLO, in order and without overlaps. What
+/// counts is when a slot was due, not when it was reported.
+pub(crate) fn slots_in(
+    state: &State,
+    object: &Resource,
+    span: &SlotSpan<'_>,
+    which: Windows,
+) -> Vec<Range<u64>> {
     let schedule = assign::schedule(span.assignment);
     let (first, end) = (span.first_n, span.first_n + span.count);
-    let mut keys =
-        state.index.windows.excluding_after(&slo.namespace, schedule.due(first)).peekable();
-    if keys.peek().is_none() {
+    let mut windows = begun_after(state, &object.namespace, schedule.due(first), which).peekable();
+    if windows.peek().is_none() {
         return Vec::new();
     }
-    let probe = probe_of_slo(state, slo);
-    let of_window = |window: &MaintenanceWindowRecord| {
+    let probe = probe_of_slo(state, object).unwrap_or(object);
+    let of_window = |(window, spec): (&MaintenanceWindowRecord, &MaintenanceSpec)| {
         let from = schedule.first_at_or_after(window.start_us).max(first);
         let to = schedule.first_at_or_after(window.end_us).min(end);
-        let spec = window.spec.as_ref()?;
         let target = CheckName::parse(&span.assignment.check)?.target;
-        let is_selected = selects(spec, slo) || selects_target(spec, probe.unwrap_or(slo), target);
+        let is_selected = selects(spec, object) || selects_target(spec, probe, target);
         (from < to && is_selected).then_some(from..to)
     };
-    let windows = keys.filter_map(|key| state.maintenance_windows.get(key));
     merged(windows.filter_map(of_window).collect())
 }
 
 /// Returns the windows that end after `from_us`, and that exclude their time from an SLO's budget.
 pub(crate) fn excluded_times(state: &State, slo: &Resource, from_us: i64) -> Vec<Range<i64>> {
-    let keys = state.index.windows.excluding_after(&slo.namespace, from_us);
-    let selects = |window: &&MaintenanceWindowRecord| {
-        window.spec.as_ref().is_some_and(|spec| selects_slo(spec, slo, probe_of_slo(state, slo)))
-    };
-    let windows = keys.filter_map(|key| state.maintenance_windows.get(key)).filter(selects);
-    windows.map(|window| window.start_us..window.end_us).collect()
+    let windows = begun_after(state, &slo.namespace, from_us, Windows::Excluding);
+    let windows = windows.filter(|(_, spec)| selects_slo(spec, slo, probe_of_slo(state, slo)));
+    windows.map(|(window, _)| window.start_us..window.end_us).collect()
 }
 
-/// Whether a window excludes this time of a probe's check.
-pub(crate) fn excludes(state: &State, probe: &Resource, check: &str, at_us: i64) -> bool {
+/// Returns the latest end of the windows that contain this time of a probe's check.
+pub(crate) fn end_of_window(
+    state: &State,
+    probe: &Resource,
+    check: &str,
+    at_us: i64,
+    which: Windows,
+) -> Option<i64> {
     let target = CheckName::parse(check).map_or("", |name| name.target);
-    let keys = state.index.windows.excluding_after(&probe.namespace, at_us);
-    keys.filter_map(|key| state.maintenance_windows.get(key)).any(|window| {
-        (window.start_us..window.end_us).contains(&at_us)
-            && window.spec.as_ref().is_some_and(|spec| selects_target(spec, probe, target))
-    })
+    let own = begun_after(state, &probe.namespace, at_us, which)
+        .filter(|(window, spec)| window.start_us <= at_us && selects_target(spec, probe, target));
+    own.map(|(window, _)| window.end_us).max()
 }
 
 /// Joins ranges that overlap or touch.

@@ -167,6 +167,30 @@ fn excused_failures_and_time_without_runs_are_left_out() {
 }
 
 #[test]
+fn window_hides_only_a_failure_that_begins_in_it() {
+    for exclude_budget in [false, true] {
+        for (before, down) in [(&[][..], 200), (&ALL[..], 360)] {
+            let mut site = Site::new(&["a"], 10);
+            let spec = MaintenanceSpec {
+                names: vec!["web".to_owned()],
+                exclude_budget,
+                duration_us: 100 * S as u64,
+                ..MaintenanceSpec::default()
+            };
+            site.run(60, &[]);
+            site.run(60, before);
+            site.world.put(vec![resource("Maintenance", "patch", Spec::Maintenance(spec))]);
+
+            site.run(300, &ALL);
+            site.run(60, &[]);
+
+            assert_eq!(site.sums().down, down, "{exclude_budget}");
+            assert_eq!(site.sums().outages, [down], "{exclude_budget}");
+        }
+    }
+}
+
+#[test]
 fn flapping_takes_little_room_and_loses_no_downtime() {
     let mut site = Site::new(&["a"], 1);
     site.run(10, &[]);

@@ -13,7 +13,8 @@ use probity_core::alerting::incidents::{self, Incident};
 use probity_core::alerting::outage::{self, Status};
 use probity_core::{State, maintenance, news, resource_key};
 use probity_pages::public::{
-    News, NewsDesk, NewsEditor, NewsSubject, PlannedWork, PublicStatus, Service, ServiceState,
+    News, NewsDesk, NewsEditor, NewsSubject, PlannedWork, PublicStatus, Service, ServiceOutage,
+    ServiceState,
 };
 use probity_proto::ResourceKind;
 use probity_proto::times::MINUTE_US;
@@ -55,13 +56,10 @@ pub(crate) async fn read(
     for (i, chosen) in page.0.services.iter().enumerate() {
         let days::Past { days, uptime, outages } = days::read(node, chosen, &zone).await?;
         let own = page.clone();
-        let present = node.query(move |state, _| service(state, &own, &own.0.services[i])).await?;
-        services.push(Service {
-            days,
-            outages,
-            uptime: uptime.filter(|_| page.0.show_uptime),
-            ..present
-        });
+        let look =
+            move |state: &State, _: &Live<'_>| service(state, &own, &own.0.services[i], outages);
+        let present = node.query(look).await?;
+        services.push(Service { days, uptime: uptime.filter(|_| page.0.show_uptime), ..present });
     }
     let own = page.clone();
     let see = move |all: &mut Vec<_>, state: &State, _: &Live<'_>, w: &MaintenanceWindowRecord| {
@@ -94,8 +92,17 @@ pub(crate) async fn read(
 /// Returns the current status of a service for the status page. The service gets the status of its
 /// worst probe. An outage caused by a game day is shown like any other, because users are affected
 /// either way.
-fn service(state: &State, page: &Page, service: &PublicService) -> Service {
+fn service(
+    state: &State,
+    page: &Page,
+    service: &PublicService,
+    mut outages: Vec<ServiceOutage>,
+) -> Service {
     let health = api::health::of_service(state, probes(service), &service.target);
+    // The window of a dependency explains a failure that the history counts as an outage.
+    if matches!(health.underlying, Some(HealthState::Down | HealthState::Degraded)) {
+        outages.retain(|outage| !outage.is_ongoing);
+    }
     let zones = &health.failing_zones;
     // If a broken zone has no public name, name none: users would think an unlisted zone works.
     let regions: Option<BTreeSet<_>> = zones.iter().map(|zone| region(state, page, zone)).collect();
@@ -106,6 +113,7 @@ fn service(state: &State, page: &Page, service: &PublicService) -> Service {
         when_down: service.when_down.clone(),
         regions: regions.into_iter().flatten().cloned().collect(),
         is_regional: !zones.is_empty(),
+        outages,
         ..Service::default()
     }
 }

@@ -10,13 +10,14 @@ use crate::client::api::{Api, encode, parse, print_answer};
 use crate::render::cells::{cell, duration, optional};
 use crate::render::output::{Column, Line, Table, print_lines};
 
-const COLUMNS: [Column<ProbeUptime>; 8] = [
+const COLUMNS: [Column<ProbeUptime>; 9] = [
     ("NAMESPACE", |p| cell(&p.metadata.namespace)),
     ("PROBE", |p| cell(&p.metadata.name)),
     ("UPTIME", |p| optional(&p.uptime.map(|share| uptime_percent(share) + "%"))),
     ("DOWN", |p| duration(Some(p.down_seconds).filter(|seconds| *seconds > 0.0))),
     ("OUTAGES", |p| cell(p.outage_count)),
     ("LONGEST", |p| duration(p.longest_seconds())),
+    ("MAINTENANCE", |p| duration(Some(p.maintenance_seconds).filter(|seconds| *seconds > 0.0))),
     ("NOTE", |p| cell(p.remarks())),
     ("DISPLAY NAME", |p| cell(p.metadata.shown_name())),
 ];

@@ -1,7 +1,8 @@
 //! The status of a service on the public page, which is that of its worst probe.
 //!
 //! The public page has stricter rules than a probe. Down needs all targets in all zones, a single
-//! bad run does not degrade a service, and any maintenance window explains a problem.
+//! bad run does not degrade a service, and any maintenance window explains a problem that began in
+//! it.
 
 use probity_api::{Health, HealthReason, HealthState};
 use probity_core::alerting::dependents;
@@ -29,18 +30,26 @@ pub fn of_service<'a>(
     let mut states = Vec::new();
     for (namespace, probe) in probes {
         let mut parts = Parts::default();
-        let all = checks::records_of_probe(state, namespace, probe);
-        for check in all.filter(|check| target.is_empty() || check.target_key == target) {
+        let selected = || {
+            let all = checks::records_of_probe(state, namespace, probe);
+            all.filter(move |check| target.is_empty() || check.target_key == target)
+        };
+        for check in selected() {
             parts.add(&mut assessor, state, check);
         }
         let own = parts.state();
+        let began_earlier = || {
+            own <= HealthState::Degraded
+                && selected().any(|check| history::has_unplanned_failure(state, check))
+        };
         let is_planned = !matches!(own, HealthState::Up | HealthState::Recovering)
-            && (windows(state, namespace, probe, target).next().is_some()
+            && (windows(state, namespace, probe, target).next().is_some() && !began_earlier()
                 || dependents::is_covered(state, namespace, probe));
-        states.push(if is_planned { HealthState::Maintenance } else { own });
+        states.push(if is_planned { (HealthState::Maintenance, Some(own)) } else { (own, None) });
         extend(&mut failing_zones, &parts.zones);
     }
-    Health { failing_zones, ..Health::of(states.into_iter().min().unwrap_or(HealthState::NoData)) }
+    let (worst, underlying) = states.into_iter().min().unwrap_or((HealthState::NoData, None));
+    Health { failing_zones, underlying, ..Health::of(worst) }
 }
 
 /// The checks of one probe, as its users notice them.

@@ -368,6 +368,21 @@ fn window_that_suppresses_notifications_takes_the_place_of_down() {
 }
 
 #[test]
+fn public_page_calls_only_a_failure_that_began_in_the_window_maintenance() {
+    for (before, public) in [("....", HealthState::Maintenance), ("....xxx", HealthState::Down)] {
+        let mut lab = Lab::new(&["ams", "fra"], &[""]);
+        lab.run(before, "");
+        let names = vec!["shop".to_owned()];
+        let spec = MaintenanceSpec { duration_us: 3_600_000_000, names, ..Default::default() };
+        lab.put(resource("Maintenance", Spec::Maintenance(spec)));
+
+        lab.run(if public == HealthState::Down { "xxxx" } else { ".xxxx" }, "");
+
+        assert_eq!(lab.public(), public, "{before}");
+    }
+}
+
+#[test]
 fn explanation_names_the_rule_that_fired() {
     for (marks, expected) in [
         ("....xxxxxx", "because the target stayed down"),

@@ -240,7 +240,7 @@ fn item(of: HistoryOf, history: History, length_us: i64) -> ProbeUptime {
     let sum = |seconds: &[f64]| (seconds.iter().fold(0.0, |sum, s| sum + s) * 1e3).round() / 1e3;
     let watched_seconds = sum(&total.watched_seconds);
     let outage_count = outages.len();
-    outages.sort_by(|a, b| b.own_down_seconds().total_cmp(&a.own_down_seconds()));
+    outages.sort_by(|a, b| b.length_seconds().total_cmp(&a.length_seconds()));
     let mut counts = BTreeMap::<String, usize>::new();
     outages.retain(|outage| {
         let count = counts.entry(outage.target.clone()).or_default();
@@ -256,6 +256,7 @@ fn item(of: HistoryOf, history: History, length_us: i64) -> ProbeUptime {
         watched_seconds,
         covered: (watched_seconds * 1e6 / length_us.max(1) as f64).min(1.0),
         down_seconds: sum(&total.down_seconds),
+        maintenance_seconds: sum(&total.maintenance_seconds),
         outage_count,
         outages,
         targets_left_out,
@@ -321,6 +322,16 @@ mod tests {
     }
 
     #[test]
+    fn longest_outage_has_its_length_even_if_some_zones_worked() {
+        let end = Timestamp::from_second(870).expect("a time");
+        let outages = vec![DownPeriod { end, down_seconds: 424.0, ..DownPeriod::default() }];
+
+        let probe = item(HistoryOf::default(), History { outages, ..History::default() }, HOUR_US);
+
+        assert_eq!(probe.longest_seconds(), Some(870.0));
+    }
+
+    #[test]
     fn report_has_the_display_name() {
         let mut state = State::new();
         state.resources.put(Resource {
@@ -334,7 +345,7 @@ mod tests {
         let page = FixedState::of(state).read("/api/v1/uptime", &shop_viewer()).expect("a page");
 
         let lines = serde_json::from_value::<UptimeReport>(page).expect("a report").csv();
-        assert!(lines[1].ends_with(r#","'=Tom, Co""#), "{lines:?}");
+        assert!(lines[1].ends_with(r#","'=Tom, Co",0.000"#), "{lines:?}");
     }
 
     #[test]

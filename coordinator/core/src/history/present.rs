@@ -7,12 +7,12 @@ use probity_proto::reason::Class;
 use probity_proto::v1::{CheckRecord, VoterRecord};
 
 use super::recorded::all_streaks;
-use super::streaks::Outcome;
+use super::streaks::{Latest, Outcome};
 use crate::checks::zones::record;
 use crate::checks::zones::view::{self, Condition, ZoneView};
 use crate::checks::{recency, verdict};
 use crate::pair_key;
-use crate::state::State;
+use crate::state::{Rule, State};
 
 /// Whether a run at `at_us` still says how a check is now.
 pub fn is_recent(state: &State, check: &CheckRecord, at_us: i64) -> bool {
@@ -35,6 +35,14 @@ pub fn last_bad_of_zone_us(state: &State, check: &CheckRecord, zone: &str) -> Op
     let own = all_streaks(state, &check.check).filter(|streak| streak.zone == zone.as_bytes());
     let bad = own.filter(|streak| !matches!(streak.outcome, Outcome::Good | Outcome::Slow(_)));
     bad.map(|streak| streak.last_us).max()
+}
+
+/// Whether a check has a present failure that began outside its maintenance windows.
+pub fn has_unplanned_failure(state: &State, check: &CheckRecord) -> bool {
+    let Some(record) = state.open_history.get(&check.check) else { return false };
+    let latest = Latest::read(&record.timeline);
+    let mut failing = latest.failing();
+    state.follows(Rule::PlannedFailures) && failing.any(|s| is_recent(state, check, s.last_us))
 }
 
 fn fails_now(state: &State, check: &CheckRecord, zone: &str) -> bool {

@@ -209,7 +209,7 @@ impl Selection {
                     self.visit_runs(zone, cell::unpack(cells).collect(), |runs| visit(check, runs));
                 }
                 let times = self.selected(Times::read(zones));
-                if self.checks.contains(check) || !times.total.is_empty() {
+                if self.checks.contains(check) || times.first_index().is_some() {
                     visit(check, Piece::Times(&times));
                 }
             }
@@ -246,7 +246,7 @@ impl Selection {
 
     /// Cuts off what lies outside the selected time.
     fn selected(&self, mut times: Times) -> Times {
-        for cells in times.zones.values_mut().chain([&mut times.total]) {
+        for cells in times.zones.values_mut().chain([&mut times.total, &mut times.maintenance]) {
             cells.retain_mut(|cell| {
                 cell.index = self.shift.bucket(cell.index);
                 self.has_bucket(cell.index)

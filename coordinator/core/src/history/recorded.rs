@@ -28,7 +28,7 @@ pub(crate) enum Failing {
 impl Failing {
     fn includes(self, outcome: Outcome) -> bool {
         match (outcome, self) {
-            (Outcome::Bad | Outcome::Excused, _) => true,
+            (Outcome::Bad | Outcome::Excused | Outcome::Planned(_), _) => true,
             (Outcome::Good, _) | (Outcome::Slow(_), Failing::Bad) => false,
             (
                 Outcome::Slow(exceeded_us),
@@ -71,7 +71,9 @@ pub(crate) fn read(
     let mut all = Vec::from_iter(all_streaks(state, check));
     all.retain(|streak| streak.until_us > time_us.start && streak.from_us < time_us.end);
     if matches!(failing, Failing::Slow(_)) {
-        all.retain(|streak| !matches!(streak.outcome, Outcome::Bad | Outcome::Excused));
+        all.retain(|streak| {
+            !matches!(streak.outcome, Outcome::Bad | Outcome::Excused | Outcome::Planned(_))
+        });
     }
     let uncounted = all.iter().filter(|streak| streak.runs == 0).map(|streak| streak.until_us);
     let lost = state.past_runs.get(check).into_iter().flat_map(|record| &record.lost);

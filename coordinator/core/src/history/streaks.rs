@@ -3,6 +3,8 @@
 //! The latest streaks are in the check's open history, and `past.rs` keeps the older ones that are
 //! still needed. This file stores them. The evaluator's `periods` makes periods from them.
 
+use std::collections::BTreeSet;
+
 use probity_evaluator::periods;
 use probity_proto::times::MINUTE_US;
 
@@ -16,8 +18,11 @@ pub(super) enum Outcome {
     /// Good, but longer than this limit, which is the highest one that they exceeded.
     Slow(u64),
     Bad,
-    /// Bad in a maintenance window. Alerts count such runs, but the uptime does not.
+    /// Bad in an excluding window, before command version 8. The uptime leaves such runs out.
     Excused,
+    /// Bad in a failure that began in a maintenance window, which ends at this time. Alerts count
+    /// such runs, but they are not downtime.
+    Planned(i64),
 }
 
 /// The codes of outcomes. The first two are those of streaks without a count.
@@ -27,6 +32,7 @@ const GOOD: i64 = 2;
 const BAD: i64 = 3;
 const EXCUSED: i64 = 4;
 const SLOW: i64 = 5;
+const PLANNED: i64 = 6;
 /// Is added to the code of a dense streak.
 const DENSE: i64 = 8;
 
@@ -98,6 +104,7 @@ impl<'a> Streak<'a> {
             UNCOUNTED_GOOD | GOOD => Outcome::Good,
             EXCUSED => Outcome::Excused,
             SLOW => Outcome::Slow(take_number(bytes)? as u64),
+            PLANNED => Outcome::Planned(take_number(bytes)?),
             _ => Outcome::Bad,
         };
         let from_us = take_number(bytes)?;
@@ -120,12 +127,15 @@ impl<'a> Streak<'a> {
                 Outcome::Slow(_) => SLOW,
                 Outcome::Bad => BAD,
                 Outcome::Excused => EXCUSED,
+                Outcome::Planned(_) => PLANNED,
             };
             put_number(out, code + DENSE * i64::from(self.is_dense));
             put_number(out, self.runs as i64);
         }
-        if let Outcome::Slow(limit_us) = self.outcome {
-            put_number(out, limit_us as i64);
+        match self.outcome {
+            Outcome::Slow(limit_us) => put_number(out, limit_us as i64),
+            Outcome::Planned(end_us) => put_number(out, end_us),
+            Outcome::Good | Outcome::Bad | Outcome::Excused => {}
         }
         put_number(out, self.from_us);
         put_number(out, self.last_us - self.from_us);
@@ -215,6 +225,13 @@ impl<'a> Latest<'a> {
             }
         }
         out
+    }
+
+    /// The latest streak of each prober whose runs then counted as downtime.
+    pub(super) fn failing(&self) -> impl Iterator<Item = &Streak<'a>> {
+        let mut probers = BTreeSet::new();
+        let newest = self.streaks.iter().rev().filter(move |streak| probers.insert(streak.prober));
+        newest.filter(|streak| streak.outcome == Outcome::Bad)
     }
 
     /// Adds results. Returns whether they begin a streak.

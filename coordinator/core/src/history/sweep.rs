@@ -165,8 +165,8 @@ fn take_cells(
     }
     record.zones = write_zones(&zones);
     let times = uptime::take_settled(state, check, tier);
-    if let Some(oldest) = times.total.first() {
-        segment.from_us = segment.from_us.min(oldest.index.saturating_mul(tier.width_us));
+    if let Some(oldest) = times.first_index() {
+        segment.from_us = segment.from_us.min(oldest.saturating_mul(tier.width_us));
         segment.until_us = now;
         taken.extend(times.write());
     }

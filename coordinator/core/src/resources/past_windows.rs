@@ -3,7 +3,7 @@
 use probity_proto::v1::*;
 use prost::Message;
 
-use crate::state::{State, shares};
+use crate::state::{Rule, State, shares};
 use crate::table::Record;
 
 /// How many windows are kept. The namespace with the most windows loses its oldest.
@@ -16,10 +16,13 @@ const SELECTION_BYTES_MAX: usize = 2_048;
 /// Saves a maintenance window that has just ended, so that history charts can show it. `end_us` is
 /// its actual end time.
 pub(super) fn remember(state: &mut State, window: &MaintenanceWindowRecord, end_us: i64) {
-    let Some(MaintenanceSpec { names, selector, targets, .. }) = window.spec.clone() else {
+    let Some(MaintenanceSpec { names, selector, targets, pause_probing, .. }) = window.spec.clone()
+    else {
         return;
     };
-    let spec = MaintenanceSpec { names, selector, targets, ..MaintenanceSpec::default() };
+    let pause_probing = pause_probing && state.follows(Rule::PlannedFailures);
+    let spec =
+        MaintenanceSpec { names, selector, targets, pause_probing, ..MaintenanceSpec::default() };
     if spec.encoded_len() > SELECTION_BYTES_MAX {
         return;
     }

@@ -20,7 +20,7 @@ use crate::checks::assign::SPOOL_AGE_US;
 use crate::fleet::{placement, rebalance};
 use crate::maintenance::{KIND, find, selects_any_of, spec_of};
 use crate::refusal::refused;
-use crate::state::{State, audit, events, log_gap};
+use crate::state::{Rule, State, audit, events, log_gap};
 use crate::table::{Record, path_key};
 
 /// How far ahead the leader aims to compute the windows of a recurring maintenance. The next
@@ -29,9 +29,8 @@ use crate::table::{Record, path_key};
 /// The leader also stops planning once a maintenance has more than `PLANNED_MAX / 2` future
 /// windows. So a frequent maintenance may be planned less far ahead.
 const PLANNED_AHEAD_US: i64 = 24 * HOUR_US;
-/// How long to keep an ended window of a recurring maintenance. This applies only to windows that
-/// exclude runs from the error budget. A disconnected prober reports its runs late, and the window
-/// is needed to exclude those runs too.
+/// How long to keep an ended window of a recurring maintenance. A disconnected prober reports
+/// its runs late, and the window is needed for those runs too.
 const LATE_US: i64 = SPOOL_AGE_US + 2 * HOUR_US;
 /// How long a maintenance with a single window is kept after its end.
 const SINGLE_KEPT_US: i64 = 7 * 24 * HOUR_US;
@@ -158,9 +157,7 @@ fn begin(state: &mut State, window: MaintenanceWindowRecord) {
 /// maintenance:
 ///
 /// - A one-off maintenance keeps the record for a week.
-/// - A recurring maintenance with `exclude_budget` keeps the record for `LATE_US`. Runs that are
-///   reported late can then still be excluded from the error budget.
-/// - Any other maintenance deletes the record at once.
+/// - A recurring maintenance keeps the record for `LATE_US`, for the runs that are reported late.
 fn end(state: &mut State, window: MaintenanceWindowRecord, end_us: i64) {
     let spec = window.spec.clone().unwrap_or_default();
     let namespace = window.namespace.clone();
@@ -168,7 +165,8 @@ fn end(state: &mut State, window: MaintenanceWindowRecord, end_us: i64) {
     super::past_windows::remember(state, &window, end_us);
     let doubted_us =
         log_gap::doubted(state).map_or(0, |gap| (gap.until_us - end_us).saturating_add(DAY_US));
-    let kept_us = match (is_recurring(&spec), spec.exclude_budget) {
+    let awaits_runs = spec.exclude_budget || state.follows(Rule::PlannedFailures);
+    let kept_us = match (is_recurring(&spec), awaits_runs) {
         (false, _) => Some(SINGLE_KEPT_US.max(doubted_us)),
         (true, true) => Some(LATE_US),
         (true, false) => None,

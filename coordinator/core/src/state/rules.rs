@@ -119,4 +119,7 @@ rules! {
     EarlyRecurrencesPage = 8;
     /// A renamed probe or SLO keeps its records, and a deleted one stays in the reports.
     Identities = 8;
+    /// A failure that begins in a maintenance window is not downtime, and an earlier one stays so.
+    /// An ended window records whether it paused the runs.
+    PlannedFailures = 8;
 }

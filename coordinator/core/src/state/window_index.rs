@@ -22,10 +22,9 @@ pub(crate) struct WindowIndex {
     turns: BTreeSet<(i64, Key)>,
     /// The running windows of each namespace.
     running: BTreeMap<String, BTreeSet<Key>>,
-    /// The windows whose runs do not count against the error budget, per namespace and sorted by
-    /// end time. Ended windows stay listed, because a prober can report a run a day late, and that
-    /// run must still be excluded.
-    excluding: BTreeMap<String, BTreeSet<(i64, Key)>>,
+    /// The windows that have begun, per namespace and sorted by end time. Ended windows stay
+    /// listed, because a prober can report a run a day late.
+    begun: BTreeMap<String, BTreeSet<(i64, Key)>>,
 }
 
 fn turn_at(window: &MaintenanceWindowRecord) -> i64 {
@@ -34,10 +33,6 @@ fn turn_at(window: &MaintenanceWindowRecord) -> i64 {
         MaintenancePhase::Running => window.end_us,
         MaintenancePhase::Over => window.forget_at_us,
     }
-}
-
-fn excludes(window: &MaintenanceWindowRecord) -> bool {
-    window.spec.as_ref().is_some_and(|spec| spec.exclude_budget)
 }
 
 fn remove_from<T: Ord>(map: &mut BTreeMap<String, BTreeSet<T>>, namespace: &str, entry: &T) {
@@ -55,9 +50,9 @@ impl WindowIndex {
         if window.phase() == MaintenancePhase::Running {
             self.running.entry(namespace.clone()).or_default().insert(key.clone());
         }
-        if excludes(window) {
+        if window.spec.is_some() {
             let entry = (window.end_us, key.clone());
-            self.excluding.entry(namespace.clone()).or_default().insert(entry);
+            self.begun.entry(namespace.clone()).or_default().insert(entry);
         }
         self.turns.insert((turn_at(window), key));
     }
@@ -67,7 +62,7 @@ impl WindowIndex {
         remove_from(&mut self.running, &window.namespace, &key);
         let turn = (turn_at(window), key);
         self.turns.remove(&turn);
-        remove_from(&mut self.excluding, &window.namespace, &(window.end_us, turn.1));
+        remove_from(&mut self.begun, &window.namespace, &(window.end_us, turn.1));
     }
 
     /// Returns when the next change to any window is due, and the key of that window. A window
@@ -92,10 +87,9 @@ impl WindowIndex {
         self.running.get(namespace).into_iter().flatten()
     }
 
-    /// Returns the keys of the windows in `namespace` that end later than `time`. Includes only
-    /// windows whose runs do not count against the error budget.
-    pub(crate) fn excluding_after(&self, namespace: &str, time: i64) -> impl Iterator<Item = &Key> {
-        let of_namespace = self.excluding.get(namespace).into_iter();
+    /// Returns the keys of the windows in `namespace` that have begun, and end after `time`.
+    pub(crate) fn begun_after(&self, namespace: &str, time: i64) -> impl Iterator<Item = &Key> {
+        let of_namespace = self.begun.get(namespace).into_iter();
         let first = (time.saturating_add(1), Key::default());
         of_namespace.flat_map(move |all| all.range(first.clone()..)).map(|(_, key)| key)
     }

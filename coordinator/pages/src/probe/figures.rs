@@ -30,7 +30,7 @@ pub(super) fn uptime(hours: &History, began: Timestamp, now: Now<'_>) -> Html {
         @match down {
             None => "no data yet",
             Some(down) if down.seconds > 0.0 => { "down " (down.words()) }
-            Some(_) => "no bad run",
+            Some(_) => "no downtime",
         }
         @if watched > 0.0 && watched < 0.9 * HOUR_S * MONTH_HOURS as f64 {
             ", data of " @if watched < HOUR_S { "less than " } (duration(watched.max(HOUR_S)))

@@ -11,27 +11,32 @@ pub(super) struct Incident<'a> {
     pub(super) outage: &'a ServiceOutage,
 }
 
-/// The outages of all services. One that lasts appears once the status of its service confirms it,
-/// or else when it is over.
+/// The outages of all services. One that lasts is left out while its service counts as working.
 pub(super) fn incidents(status: &PublicStatus) -> impl Iterator<Item = Incident<'_>> {
     status.services.iter().flat_map(|service| {
-        let is_failing = matches!(service.state, ServiceState::Partly | ServiceState::Down);
-        let shown = service.outages.iter().filter(move |outage| is_failing || !outage.is_ongoing);
+        let is_working = service.state == ServiceState::Working;
+        let shown = service.outages.iter().filter(move |outage| !(is_working && outage.is_ongoing));
         shown.map(move |outage| Incident { service, outage })
     })
 }
 
 impl Incident<'_> {
+    /// Whether the outage lasts, and current results show that.
+    fn is_present(&self) -> bool {
+        self.outage.is_ongoing
+            && matches!(self.service.state, ServiceState::Partly | ServiceState::Down)
+    }
+
     /// For example `Shop was down for 2 min 35 s.`
     pub(super) fn headline(&self) -> String {
         let ServiceOutage { seconds, is_estimate, is_partial, is_ongoing, .. } = *self.outage;
         let name = &self.service.name;
         let state = if is_partial { "degraded" } else { "down" };
-        if is_ongoing {
+        if self.is_present() {
             return format!("{name} is {state}.");
         }
         let length = Downtime { seconds: seconds as f64, is_estimate, ..Downtime::default() };
-        let may_be_longer = self.outage.no_data_seconds > 0 || self.outage.end_unseen;
+        let may_be_longer = self.outage.no_data_seconds > 0 || self.outage.end_unseen || is_ongoing;
         let at_least = if may_be_longer { "at least " } else { "" };
         format!("{name} was {state} for {at_least}{}.", length.words())
     }
@@ -43,10 +48,11 @@ impl Incident<'_> {
         let is_one_day = then.local(outage.start).date() == then.local(outage.end).date();
         let start = then.format(outage.start, "%-d %b %T");
         let end = then.format(outage.end, if is_one_day { "%T %Z" } else { "%-d %b %T %Z" });
-        let end = if outage.end_unseen { format!("at least {end}") } else { end.to_string() };
+        let is_open = outage.end_unseen || outage.is_ongoing;
+        let end = if is_open { format!("at least {end}") } else { end.to_string() };
         let before = if outage.began_earlier { "before " } else { "" };
         let test = if outage.had_game_day { " This includes a test that we ran." } else { "" };
-        if outage.is_ongoing {
+        if self.is_present() {
             format!("Since {before}{start} {}.{test}", then.format(outage.start, "%Z"))
         } else if outage.is_estimate {
             format!("Between {start} and {end}.{test}")

@@ -180,6 +180,8 @@ fn service(service: &Service) -> Html {
     let total = match service.days.iter().filter_map(downtime).reduce(Downtime::plus) {
         None => "no data yet".to_owned(),
         Some(down) if down.seconds > 0.0 => format!("down for {}", down.words()),
+        // A single bad run costs uptime, but is not an outage.
+        Some(_) if service.uptime.is_some_and(|share| share < 1.0) => "no outage".to_owned(),
         Some(_) => "no downtime".to_owned(),
     };
     let count = service.days.len();

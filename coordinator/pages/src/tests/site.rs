@@ -83,7 +83,7 @@ fn shop_status(state: ServiceState, outages: Vec<ServiceOutage>) -> PublicStatus
 #[test]
 fn status_page_and_feed_list_only_finished_outages_as_past() {
     use ServiceState::*;
-    for (state, shows_ongoing) in [(Down, true), (Partly, true), (Unknown, false)] {
+    for (state, shows_ongoing) in [(Down, true), (Partly, true), (Working, false)] {
         let ongoing = ServiceOutage { is_ongoing: true, ..outage(600, 720) };
         let status = shop_status(state, vec![ongoing, outage(60, 155)]);
         let zone = Zone::default();
@@ -97,6 +97,31 @@ fn status_page_and_feed_list_only_finished_outages_as_past() {
             assert!(!page.contains("uptime"), "{page}");
         }
     }
+}
+
+#[test]
+fn outage_without_current_results_stays_listed_in_the_past_tense() {
+    for state in [ServiceState::Unknown, ServiceState::Maintenance] {
+        let ongoing = ServiceOutage { is_ongoing: true, ..outage(55, 61) };
+
+        let page = status_page(&shop_status(state, vec![ongoing]), &Zone::default(), "a.css");
+
+        let page = page.replace('\u{a0}', " ");
+        assert!(page.contains("Ongoing incidents"), "{page}");
+        assert!(page.contains("Shop was down for at least 1 min 1 s."), "{page}");
+    }
+}
+
+#[test]
+fn uptime_below_the_full_one_is_not_called_no_downtime() {
+    let mut status = shop_status(ServiceState::Working, Vec::new());
+    status.services[0].days =
+        vec![crate::public::Day { down_seconds: Some(0), ..Default::default() }];
+    status.services[0].uptime = Some(0.91);
+
+    let page = status_page(&status, &Zone::default(), "a.css");
+
+    assert!(page.contains("uptime, no outage"), "{page}");
 }
 
 #[test]

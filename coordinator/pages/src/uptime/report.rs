@@ -61,7 +61,7 @@ fn probes(report: &UptimeReport) -> Html {
             table.t.list.of-periods {
                 thead { tr {
                     th { "Probe" } th { "Uptime" } th { "Down" } th { "Outages" } th { "Longest" }
-                    th { "Note" }
+                    th { "Maintenance" } th { "Note" }
                 } }
                 tbody {
                     @for probe in report.worst_first().iter().take(PROBES_SHOWN) { (row(probe)) }
@@ -72,7 +72,7 @@ fn probes(report: &UptimeReport) -> Html {
                     "These are the first " (thousands(PROBES_SHOWN as u64)) "; the CSV has all. "
                 }
                 "Uptime omits time without results, "
-                "and failures that a maintenance window excludes. "
+                "and failures that began in a maintenance window, until its end. "
                 "A failure of some zones or targets counts in proportion."
             }
         }
@@ -87,6 +87,9 @@ fn row(probe: &ProbeUptime) -> Html {
             td data-l="down" { @if probe.down_seconds > 0.0 { (duration(probe.down_seconds)) } }
             td data-l="outages" { @if probe.uptime.is_some() { (probe.outage_count) } }
             td data-l="longest" { (probe.longest_seconds().map(duration).unwrap_or_default()) }
+            td data-l="maintenance" {
+                @if probe.maintenance_seconds > 0.0 { (duration(probe.maintenance_seconds)) }
+            }
             td { (probe.remarks()) }
         }
     }
@@ -94,7 +97,7 @@ fn row(probe: &ProbeUptime) -> Html {
 
 fn outages(report: &UptimeReport) -> Html {
     let mut shown = report.outages();
-    shown.sort_by(|(_, a), (_, b)| b.own_down_seconds().total_cmp(&a.own_down_seconds()));
+    shown.sort_by(|(_, a), (_, b)| b.length_seconds().total_cmp(&a.length_seconds()));
     shown.truncate(OUTAGES_SHOWN);
     shown.sort_by_key(|(_, outage)| outage.start);
     let left_out = report.outage_count().saturating_sub(shown.len());

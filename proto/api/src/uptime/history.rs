@@ -60,6 +60,10 @@ pub struct Series {
     /// The part of that time in which the probe was down. While only some of its zones or targets
     /// fail, their fraction of the time counts.
     pub down_seconds: Vec<f64>,
+    /// The time of failures that began in a maintenance window, which is not downtime. Present only
+    /// in the total, and only if there is such time.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub maintenance_seconds: Vec<f64>,
     /// The median duration of the good runs.
     pub p50_seconds: Durations,
     /// The 95th percentile of the durations of the good runs.

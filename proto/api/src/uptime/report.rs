@@ -82,6 +82,11 @@ impl DownPeriod {
         self.parts().map(|part| part.end.duration_since(part.start).as_secs_f64()).sum()
     }
 
+    /// For how long the target failed in at least one zone.
+    pub fn length_seconds(&self) -> f64 {
+        if self.is_estimate { self.own_down_seconds() } else { self.watched_seconds() }
+    }
+
     /// The downtime of the target, however many other targets the probe has.
     pub fn own_down_seconds(&self) -> f64 {
         self.target_down_seconds.unwrap_or(self.down_seconds)
@@ -141,9 +146,12 @@ pub struct ProbeUptime {
     pub covered: f64,
     /// The downtime, with that of single bad runs.
     pub down_seconds: f64,
+    /// The time of failures that began in a maintenance window, which is not downtime.
+    #[serde(default)]
+    pub maintenance_seconds: f64,
     /// The number of outages of all its targets.
     pub outage_count: usize,
-    /// For each target, the 20 outages with the most downtime, oldest first.
+    /// For each target, the 20 longest outages, oldest first.
     pub outages: Vec<DownPeriod>,
     /// How many targets are left out, because the probe has more than 500.
     pub targets_left_out: usize,
@@ -157,9 +165,9 @@ pub struct ProbeUptime {
 }
 
 impl ProbeUptime {
-    /// The downtime of the worst outage.
+    /// The length of the longest outage.
     pub fn longest_seconds(&self) -> Option<f64> {
-        self.outages.iter().map(DownPeriod::own_down_seconds).reduce(f64::max)
+        self.outages.iter().map(DownPeriod::length_seconds).reduce(f64::max)
     }
 
     /// The remark of one of its outages. Can be empty.
@@ -265,11 +273,12 @@ impl UptimeReport {
                 format!("{:.3}", probe.longest_seconds().unwrap_or(0.0)),
                 csv::text(&probe.remarks()),
                 csv::name(probe.metadata.shown_name()),
+                format!("{:.3}", probe.maintenance_seconds),
             ];
             cells.join(",")
         };
         let header = "namespace,probe,month,time_zone,uptime,down_seconds,watched_seconds,covered,\
-                      outages,longest_seconds,note,display_name";
+                      outages,longest_seconds,note,display_name,maintenance_seconds";
         std::iter::once(header.to_owned()).chain(self.items.iter().map(row)).collect()
     }
 

@@ -54,6 +54,8 @@ struct Bucket {
     down_ms: f64,
     /// The largest of the parts in `watched_ms`.
     longest_ms: f64,
+    /// Only in the lane of all zones.
+    maintenance_ms: f64,
 }
 
 impl Bucket {
@@ -69,7 +71,8 @@ impl Bucket {
 
     /// In the bucket of an upgrade, the bad runs can be older than the first recorded time.
     fn is_recorded(&self) -> bool {
-        self.watched_ms > 0.0 && (self.down_ms > 0.0 || self.runs.bad <= 0)
+        self.maintenance_ms > 0.0
+            || self.watched_ms > 0.0 && (self.down_ms > 0.0 || self.runs.bad <= 0)
     }
 }
 
@@ -78,6 +81,7 @@ impl Bucket {
 struct Time {
     watched_ms: f64,
     down_ms: f64,
+    maintenance_ms: f64,
 }
 
 #[derive(Debug, Default)]
@@ -134,6 +138,10 @@ impl Uptime {
             }
             Piece::Times(times) => {
                 self.total.add_times(self.steps, &times.total);
+                for cell in &times.maintenance {
+                    let Some(bucket) = self.total.bucket(self.steps, cell.index) else { continue };
+                    bucket.maintenance_ms += cell.watched_ms as f64;
+                }
                 for (label, cells) in &times.zones {
                     let Some(lane) = find_lane(&mut self.zones, label, pools) else { continue };
                     lane.labels.insert(label.clone());
@@ -178,6 +186,9 @@ impl Uptime {
         };
         series.watched_seconds = seconds(|time| time.watched_ms);
         series.down_seconds = seconds(|time| time.down_ms);
+        if times.iter().any(|time| time.maintenance_ms > 0.0) {
+            series.maintenance_seconds = seconds(|time| time.maintenance_ms);
+        }
     }
 
     fn start_ms(&self, place: usize) -> i64 {
@@ -204,9 +215,11 @@ impl Uptime {
         for (place, bucket) in lane.buckets.iter().enumerate() {
             let start_ms = self.start_ms(place);
             let end_ms = self.start_ms(place + 1).min(self.timing.now_ms);
-            let watched_ms = if bucket.is_recorded() {
+            let has_maintenance =
+                self.total.buckets.get(place).is_some_and(|all| all.maintenance_ms > 0.0);
+            let watched_ms = if has_maintenance || bucket.is_recorded() {
                 held_until_ms = 0;
-                bad_share = bucket.down_ms / bucket.watched_ms;
+                bad_share = bucket.down_ms / bucket.watched_ms.max(1.0);
                 let parts = targets.most_in(start_ms..end_ms) * lane.labels.len().max(1);
                 bucket.longest_ms.max(bucket.watched_ms / parts as f64)
             } else if bucket.results() > 0.0 {
@@ -219,7 +232,9 @@ impl Uptime {
             } else {
                 (held_until_ms.min(end_ms) - start_ms).max(0) as f64
             };
-            times.push(Time { watched_ms, down_ms: watched_ms * bad_share });
+            let sharing = if has_maintenance { targets.most_in(start_ms..end_ms) } else { 1 };
+            let maintenance_ms = bucket.maintenance_ms / sharing as f64;
+            times.push(Time { watched_ms, down_ms: watched_ms * bad_share, maintenance_ms });
         }
         times
     }
@@ -309,6 +324,21 @@ mod tests {
             let outages = history.outages.iter().map(|o| (o.down_seconds, o.is_estimate));
             assert_eq!(Vec::from_iter(outages), [(down_seconds, true)], "{case}");
         }
+    }
+
+    #[test]
+    fn bad_runs_in_maintenance_are_not_estimated_as_downtime() {
+        let minutes = |n: i64| vec![TimeCell { index: 0, watched_ms: n * 60_000, down_ms: 0 }];
+        let times = Times { total: minutes(50), maintenance: minutes(10), ..Times::default() };
+        let counts = Counts { good: 100, bad: 20, ..Counts::default() };
+        let cells = [Cell { counts, ..Cell::default() }];
+
+        let pieces = [("", Piece::Times(&times)), ("", Piece::Runs("eu", &cells))];
+        let history = four_hours(Timing::default(), &[("", 0)], &pieces);
+
+        assert_eq!(history.total.uptime(4), Some(1.0));
+        assert_eq!(history.total.maintenance_seconds, [600.0, 0.0, 0.0, 0.0]);
+        assert!(history.outages.is_empty(), "{:?}", history.outages);
     }
 
     #[test]

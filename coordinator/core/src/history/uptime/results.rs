@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use probity_evaluator::periods::GAP_US_MAX;
 use probity_proto::reason::Class;
 use probity_proto::v1::*;
 use probity_proto::{slots, zone};
@@ -10,8 +11,8 @@ use super::settle::settle;
 use crate::checks::assign::{self, SlotSpan};
 use crate::history::records::{ensure_record, probe_of};
 use crate::history::streaks::{Latest, Outcome, Streak};
-use crate::maintenance;
-use crate::state::State;
+use crate::maintenance::{self, Windows};
+use crate::state::{Rule, State};
 
 /// With more ended streaks, the older half is settled at once. This limits the work for a row.
 const STREAKS_MAX: usize = 96;
@@ -29,10 +30,13 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
     if outcome == Outcome::Bad
         && let Some(probe) = probe_of(state, &span.assignment.check)
     {
-        for excused in maintenance::excluded_slots(state, probe, span) {
-            add_slots(state, next_n..excused.start, outcome);
-            next_n = excused.end;
-            add_slots(state, excused, Outcome::Excused);
+        for slots in maintenance::slots_in(state, probe, span, windows(state)) {
+            add_slots(state, next_n..slots.start, outcome);
+            next_n = slots.end;
+            let count = slots.end - slots.start;
+            let inside = SlotSpan { first_n: slots.start, count, ..*span };
+            let planned = outcome_of_bad(state, &inside);
+            add(state, &inside, planned);
         }
     }
     add_slots(state, next_n..span.first_n + span.count, outcome);
@@ -44,10 +48,40 @@ pub fn on_extra_run(state: &mut State, a: &AssignmentRecord, at_us: i64, run: (R
     let first_n = slots::extra_n(at_us);
     let span = SlotSpan { assignment: a, first_n, count: 1, reason, slower_than };
     let Some(outcome) = outcome_of(&span) else { return };
-    let is_excused = outcome == Outcome::Bad
-        && probe_of(state, &a.check)
-            .is_some_and(|probe| maintenance::excludes(state, probe, &a.check, at_us));
-    add(state, &span, if is_excused { Outcome::Excused } else { outcome });
+    let outcome = if outcome == Outcome::Bad { outcome_of_bad(state, &span) } else { outcome };
+    add(state, &span, outcome);
+}
+
+/// The windows that the uptime knows.
+fn windows(state: &State) -> Windows {
+    if state.follows(Rule::PlannedFailures) { Windows::All } else { Windows::Excluding }
+}
+
+/// The outcome of bad runs that are all inside maintenance windows, or all outside.
+fn outcome_of_bad(state: &State, span: &SlotSpan<'_>) -> Outcome {
+    let check = &span.assignment.check;
+    let end_us = probe_of(state, check).and_then(|probe| {
+        maintenance::end_of_window(state, probe, check, span.last_us(), windows(state))
+    });
+    match end_us {
+        None => Outcome::Bad,
+        Some(_) if !state.follows(Rule::PlannedFailures) => Outcome::Excused,
+        Some(_) if continues_downtime(state, span) => Outcome::Bad,
+        Some(end_us) => Outcome::Planned(end_us),
+    }
+}
+
+/// Whether these runs follow bad runs that were downtime. A window hides no such outage.
+fn continues_downtime(state: &State, span: &SlotSpan<'_>) -> bool {
+    let a = span.assignment;
+    let Some(record) = state.open_history.get(&a.check) else { return false };
+    let latest = Latest::read(&record.timeline);
+    let mut failing = latest.failing();
+    failing.any(|streak| {
+        let is_own = streak.prober == a.prober.as_bytes();
+        let pause_us_max = if is_own { GAP_US_MAX } else { a.interval_us as i64 };
+        streak.from_us <= span.first_us() && span.first_us() - streak.until_us <= pause_us_max
+    })
 }
 
 fn outcome_of(span: &SlotSpan<'_>) -> Option<Outcome> {

@@ -14,6 +14,7 @@ const OUTAGES: u8 = b'o';
 const GAPS: u8 = b'g';
 const PARTIAL: u8 = b'p';
 const UNSEEN_ENDS: u8 = b'u';
+const MAINTENANCE: u8 = b'm';
 
 /// The times of one bucket. A bucket can have several cells, which readers add up.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -61,6 +62,9 @@ impl DownSpan {
 pub struct Times {
     /// All zones together.
     pub total: Vec<TimeCell>,
+    /// The time, as `watched_ms`, of failures that began in a maintenance window. `total` has
+    /// only the results of other probers in it.
+    pub maintenance: Vec<TimeCell>,
     /// By the label `zone` of the probers.
     pub zones: BTreeMap<String, Vec<TimeCell>>,
     /// An outage can go on in the next part.
@@ -82,6 +86,11 @@ pub(crate) fn is_lane(name: &[u8]) -> bool {
 }
 
 impl Times {
+    /// The number of the oldest bucket. `None` if there are no times.
+    pub(crate) fn first_index(&self) -> Option<i64> {
+        self.total.first().into_iter().chain(self.maintenance.first()).map(|cell| cell.index).min()
+    }
+
     /// Reads the lanes, and skips the zones between them.
     pub(crate) fn read(bytes: &[u8]) -> Times {
         let cell = |[index, watched_ms, down_ms]: Row| TimeCell { index, watched_ms, down_ms };
@@ -90,6 +99,7 @@ impl Times {
         for (name, rows) in pairs(bytes) {
             match name {
                 [LANE, TOTAL] => times.total.extend(unpack(rows).map(cell)),
+                [LANE, MAINTENANCE] => times.maintenance.extend(unpack(rows).map(cell)),
                 [LANE, OUTAGES] => times.outages.extend(unpack(rows).map(span)),
                 [LANE, PARTIAL] => times.partial.extend(unpack(rows).map(span)),
                 [LANE, GAPS] => times.gaps.extend(unpack(rows).map(span)),
@@ -108,6 +118,7 @@ impl Times {
         let row = |cell: &TimeCell| [cell.index, cell.watched_ms, cell.down_ms];
         let mut out = Vec::new();
         put_lane(&mut out, &[LANE, TOTAL], self.total.iter().map(row));
+        put_lane(&mut out, &[LANE, MAINTENANCE], self.maintenance.iter().map(row));
         for (label, cells) in &self.zones {
             put_lane(&mut out, &[&[LANE, ZONE], label.as_bytes()].concat(), cells.iter().map(row));
         }
