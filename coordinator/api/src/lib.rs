@@ -24,6 +24,7 @@ pub use incident::page_data::Incident;
 pub use overview::probe_list::RowQuery;
 pub use overview::survey::Survey;
 pub use overview::wall::{Affected, Wall};
+pub use overview::zone_table::TableQuery;
 pub use probe::checks::tried_run;
 pub use probe::edits::probe_edits;
 pub use probe::latest_runs::{CheckRuns, LatestRun};

@@ -2,7 +2,7 @@
 //!
 //! A message has no duration and no count of runs, so a lasting outage causes no writes either.
 
-use probity_api::{HeldTargets, Probe, Verdict};
+use probity_api::{HealthState, HeldTargets, Probe, Verdict};
 use probity_proto::v1::Reason;
 use probity_rpc::v1::diagnosis::Reach;
 use probity_rpc::v1::{Diagnosis, DownTarget};
@@ -40,7 +40,8 @@ pub(crate) fn hold(Key { namespace, name, .. }: &Key, held: &HeldTargets) -> Fin
 pub(crate) fn verdict(key: &Key, probe: &Probe, diagnosis: Option<&Diagnosis>) -> Finding {
     let discovery = probe.discovery.clone().unwrap_or_default();
     let held = discovery.held.map(|held| hold(key, &held).2);
-    if probe.verdict == Verdict::Down {
+    let status = probe.health.observed();
+    if *status == HealthState::Down {
         let held = held.map(|held| format!("; {held}")).unwrap_or_default();
         return (Some(false), "Down", describe_down(key, diagnosis) + &held);
     }
@@ -50,11 +51,16 @@ pub(crate) fn verdict(key: &Key, probe: &Probe, diagnosis: Option<&Diagnosis>) -
     if let Some(held) = held {
         return (None, "TargetsHeld", held);
     }
-    if probe.verdict != Verdict::Up || discovery.pending {
+    let is_working =
+        matches!(status, HealthState::Up | HealthState::Recovering | HealthState::Degraded);
+    if !is_working || probe.verdict != Verdict::Up || discovery.pending {
         return (None, "NoVerdict", describe_lack(probe));
     }
     match discovery.note {
         Some(note) => (None, "TargetsLeftOut", format!("some targets are not checked: {note}")),
+        None if *status == HealthState::Degraded => {
+            (Some(true), "Degraded", "no target is down, but some runs fail or are slow".to_owned())
+        }
         None => (Some(true), "Up", "all targets are up".to_owned()),
     }
 }

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use k8s_openapi::jiff::Timestamp;
-use probity_api::{Discovery, HeldTargets, Probe, Verdict};
+use probity_api::{Discovery, HealthState, HeldTargets, Probe, Verdict};
 use probity_proto::ResourceKind;
 use probity_resources::manifests::Experiment;
 use probity_rpc::v1::diagnosis::Reach;
@@ -41,10 +41,12 @@ fn stored(verdict: Verdict, reach: Reach) -> Stored {
     let down = DownTarget { target: "http://web/".to_owned(), reason: "dns_nxdomain".to_owned() };
     let diagnosis =
         Diagnosis { reach: reach.into(), down: 3, first_down: vec![down], ..Default::default() };
+    let state = if verdict == Verdict::Down { HealthState::Down } else { HealthState::Up };
+    let health = probity_api::Health::of(state);
     Stored {
         content: probe(json!({})).document.expect("valid").content,
         updated_at: None,
-        health: Health::Probe(Box::new(Probe { verdict, ..Probe::default() })),
+        health: Health::Probe(Box::new(Probe { verdict, health, ..Probe::default() })),
         diagnosis: Some(diagnosis),
     }
 }
@@ -108,6 +110,20 @@ fn failing_target_is_named_with_the_full_name_of_a_service() {
         conditions::find(&wanted.object, "Up").expect("a condition").message,
         "down: http://web/ (dns_nxdomain; for a Service, write web.shop.svc) and 2 more"
     );
+}
+
+#[test]
+fn condition_follows_the_status_and_not_the_verdict() {
+    for (verdict, state, expected) in [
+        (Verdict::Up, HealthState::Degraded, (Some(true), "Degraded")),
+        (Verdict::Down, HealthState::NoData, (None, "NoVerdict")),
+    ] {
+        let probe = Probe { verdict, health: probity_api::Health::of(state), ..Probe::default() };
+
+        let (holds, reason, _) = crate::health::verdict(&key(), &probe, None);
+
+        assert_eq!((holds, reason), expected);
+    }
 }
 
 #[test]

@@ -6,7 +6,7 @@ use axum::extract::{Path, Query};
 use axum::routing::get;
 use probity_api::{ErrorCode, Incident, List};
 use probity_coordinator_api as api;
-use probity_coordinator_api::zones::TableQuery;
+use probity_coordinator_api::TableQuery;
 use probity_pages::Fleet;
 use serde::Deserialize;
 

@@ -32,7 +32,7 @@ fn lines(table: &ZoneTable, args: &ZonesArgs, format: Format) -> Vec<Line> {
     }
     let limit = if format == Format::Wide { usize::MAX } else { NARROW_ZONES_MAX };
     let (shown, others) = table.zones.split_at(table.zones.len().min(limit));
-    let mut header = vec!["CHECK".to_owned(), "VERDICT".to_owned()];
+    let mut header = vec!["CHECK".to_owned(), "STATUS".to_owned()];
     header.extend(shown.iter().map(|column| zone::shown(&column.name).to_uppercase()));
     if !others.is_empty() {
         header.push(format!("{} MORE (-o wide)", others.len()));
@@ -45,8 +45,7 @@ fn lines(table: &ZoneTable, args: &ZonesArgs, format: Format) -> Vec<Line> {
     for row in &table.rows {
         let prefix =
             if args.all_namespaces { format!("{}/", row.namespace) } else { String::new() };
-        let verdict = if row.paused { "paused" } else { row.verdict.as_str() };
-        let mut cells = vec![prefix + &row.name, cell(verdict)];
+        let mut cells = vec![prefix + &row.name, cell(&row.state)];
         cells.extend(shown.iter().map(|zone| optional(&row.cell(zone).map(|c| words(c, format)))));
         if !others.is_empty() {
             cells.push(optional(&row.others(shown)));

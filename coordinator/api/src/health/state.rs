@@ -204,15 +204,15 @@ pub(super) fn zones_lost_while_failing<'a>(
     state: &'a State,
     check: &'a CheckRecord,
 ) -> Vec<ZoneView<'a>> {
-    let is_result = |run: &VoterRecord| {
-        run.last_reason().class() != Class::Missed
-            && history::is_recent(state, check, run.last_at_us)
+    let is_outdated = |run: &VoterRecord| {
+        run.last_reason().class() == Class::Missed
+            || !history::is_recent(state, check, run.last_at_us)
     };
     let mut zones = history::current_zones(state, check);
     zones.retain(|zone| {
         zone.failing_since_us.is_some()
             && zone.condition != Condition::Down
-            && !zone.newest.is_some_and(is_result)
+            && zone.newest.is_none_or(is_outdated)
     });
     zones
 }

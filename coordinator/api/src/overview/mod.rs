@@ -6,3 +6,4 @@ pub(crate) mod response;
 pub(crate) mod survey;
 pub(crate) mod totals;
 pub(crate) mod wall;
+pub(crate) mod zone_table;

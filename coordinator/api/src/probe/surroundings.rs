@@ -170,8 +170,9 @@ pub(crate) fn windows(
         .chain(past.map(|w| (&w.namespace, &w.spec, &w.maintenance, w.start_us, w.end_us)))
         .filter(|(namespace, spec, ..)| spec.as_ref().is_some_and(|spec| wanted(namespace, spec)))
         .take(EVENTS_MAX)
-        .map(|(_, _, name, start_us, end_us)| Event {
+        .map(|(_, spec, name, start_us, end_us)| Event {
             kind: EventKind::Maintenance,
+            is_pause: spec.as_ref().is_some_and(|s| s.pause_probing && s.targets.is_empty()),
             from: timestamp(start_us),
             to: time(end_us),
             name: format!("maintenance {name}"),

@@ -11,7 +11,7 @@ use probity_coordinator_node::ProposeError;
 
 use super::request::{ReadRequest, parse_request};
 use super::{listing, lists};
-use crate::fleet::zones;
+use crate::overview::zone_table;
 use crate::overview::{response, totals};
 use crate::read::error::ViewError;
 use crate::read::incremental::StateReader;
@@ -136,7 +136,7 @@ async fn read<T: Send + 'static>(
             Ok((Content::Overview(overview.body), overview.as_of))
         }
         ReadRequest::Zones(query) => {
-            let table = zones::table::read(node, scope, query).await?;
+            let table = zone_table::read(node, scope, query).await?;
             Ok((Content::Json(to_json(&table.body)), table.as_of))
         }
         ReadRequest::Probers(query) => listing::probers(node, query).await?,

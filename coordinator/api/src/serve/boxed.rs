@@ -12,10 +12,9 @@ use probity_coordinator_node::{Node, ProposeError};
 use probity_core::account::AccountView;
 use probity_pages::{ProbeTable, Search};
 
-use crate::fleet::zones::table;
-use crate::fleet::zones::table::TableQuery;
 use crate::health::Ranked;
 use crate::overview::probe_list::RowQuery;
+use crate::overview::zone_table::{self, TableQuery};
 use crate::slo::compliance::Asked;
 use crate::uptime::history::{HistoryOf, Period};
 use crate::uptime::report;
@@ -114,7 +113,7 @@ pub fn zone_table<'a>(
     scope: &'a Scope,
     query: TableQuery,
 ) -> Read<'a, wire::Answer<wire::ZoneTable>> {
-    Box::pin(table::read(node, scope, query))
+    Box::pin(zone_table::read(node, scope, query))
 }
 
 /// Reads one page of the report about a month's uptime.

@@ -10,7 +10,7 @@ use probity_core::Revisions;
 use probity_proto::times::DAY_US;
 use probity_proto::units::parse_duration;
 
-use crate::fleet::zones::table::TableQuery;
+use crate::overview::zone_table::TableQuery;
 use crate::read::error::{ViewError, bad_request, not_found};
 use crate::read::kind::Kind;
 use crate::read::page::{Form, PageSize};

@@ -1,11 +1,14 @@
 //! The table of checks and zones. A working zone shows only its latency, so trouble stands out.
 
 use maud::{Html, html};
-use probity_api::{Alert, List, Verdict, ZoneCell, ZoneColumn, ZoneCondition, ZoneRow, ZoneTable};
+use probity_api::{
+    Alert, HealthState, List, ZoneCell, ZoneColumn, ZoneCondition, ZoneRow, ZoneTable,
+};
 use probity_proto::zone::{self, ZONES_MAX};
 
 use crate::health::alert_handling::Handling;
-use crate::ui::marks::{Mark, mark, with_commands};
+use crate::health::status_badge::status_mark;
+use crate::ui::marks::{mark, with_commands};
 use crate::ui::shell::{Head, Section, Site, Tone, document, probe_path};
 use crate::ui::table::{filter, pager};
 use crate::ui::times::Now;
@@ -99,18 +102,12 @@ fn grid(table: &ZoneTable, now: Now<'_>) -> Html {
 }
 
 fn name(row: &ZoneRow) -> Html {
-    let state = match row.verdict {
-        Verdict::Down => Mark::Down,
-        Verdict::Up if row.cells.iter().any(|cell| cell.failing_since.is_some()) => Mark::Path,
-        Verdict::Up => Mark::Up,
-        Verdict::Unknown | Verdict::Other(_) => Mark::Unknown,
-    };
     html! {
         a href=(probe_path(&row.namespace, &row.probe)) data-row {
-            (mark(state)) (text(row.display_name.as_ref().unwrap_or(&row.name)))
+            (mark(status_mark(&row.state))) (text(row.display_name.as_ref().unwrap_or(&row.name)))
         }
         @if row.namespace != "default" { " " small { (text(&row.namespace)) } }
-        @if row.paused { " " small { "paused" } }
+        @if row.state == HealthState::Paused { " " small { "paused" } }
     }
 }
 

@@ -3,6 +3,7 @@
 use maud::{Html, html};
 use probity_api::{Health, HealthState};
 
+use crate::ui::marks::Mark;
 use crate::ui::times::{Now, moment};
 
 /// Parses the value of `status` in a URL.
@@ -25,6 +26,17 @@ pub(crate) fn badge(state: &HealthState) -> Html {
         HealthState::Maintenance | HealthState::Paused => "s paused",
     };
     html! { span class={ "badge " (key(state)) } { i class=(shape) {} (state.label()) } }
+}
+
+pub(crate) fn status_mark(state: &HealthState) -> Mark {
+    match state {
+        HealthState::Down => Mark::Down,
+        HealthState::Degraded => Mark::Degraded,
+        HealthState::Recovering => Mark::Recovering,
+        HealthState::Up => Mark::Up,
+        HealthState::Maintenance | HealthState::Paused => Mark::Maintenance,
+        HealthState::NoData | HealthState::Pending | HealthState::Other(_) => Mark::Unknown,
+    }
 }
 
 /// What makes a status Recovering: `no failure since 13:37`.

@@ -226,7 +226,9 @@ fn chart(site: &Site, view: &ProbePage) -> Html {
         Some((from, to)) => seconds(from)..seconds(to.min(now.at)),
         None => seconds(now.at) - 60.0 * minutes as f64..seconds(now.at),
     };
+    let pauses = view.around.events.iter().filter(|event| event.is_pause);
     let source = Source {
+        pauses: pauses.map(|e| seconds(e.from)..e.to.map_or(f64::INFINITY, seconds)).collect(),
         checks: view.probe.status.checks(),
         history: &view.chosen,
         range,

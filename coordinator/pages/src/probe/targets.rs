@@ -9,6 +9,7 @@ use probity_proto::credentials::hide_in_label;
 
 use super::run_details::{newest_bad, reach};
 use crate::health::outage_words::state_age;
+use crate::health::status_badge::status_mark;
 use crate::ui::marks::{Mark, mark};
 use crate::ui::times::Now;
 use crate::ui::words::{optional, percent, text, thousands};
@@ -93,13 +94,8 @@ fn row(kind: &str, check: &Check, uptime: Option<&TargetUptime>, now: Now<'_>) -
 
 fn check_mark(check: &Check) -> Mark {
     let health = &check.health;
-    match health.state {
-        HealthState::Down => Mark::Down,
-        HealthState::Degraded if health.reason == Some(HealthReason::BrokenPath) => Mark::Path,
-        HealthState::Degraded => Mark::Degraded,
-        HealthState::Recovering => Mark::Recovering,
-        HealthState::Up => Mark::Up,
-        HealthState::Maintenance | HealthState::Paused => Mark::Maintenance,
-        HealthState::NoData | HealthState::Pending | HealthState::Other(_) => Mark::Unknown,
+    if health.state == HealthState::Degraded && health.reason == Some(HealthReason::BrokenPath) {
+        return Mark::Path;
     }
+    status_mark(&health.state)
 }

@@ -94,6 +94,21 @@ fn failed_run_without_a_known_time_marks_its_bucket_and_is_not_an_outage() {
 }
 
 #[test]
+fn runs_of_a_bucket_are_not_drawn_in_a_pause() {
+    let mut shown = view(json!([]), [0; 7], Vec::new());
+    let (from, to) = (at("03:01:00"), Some(at("03:04:00")));
+    let kind = crate::ui::surroundings::EventKind::Maintenance;
+    let pause =
+        crate::ui::surroundings::Event { kind, from, to, is_pause: true, ..Default::default() };
+    shown.around.events = vec![pause];
+
+    let bars = drawn(&shown, "r-good");
+
+    assert_covers(&bars, -1_080.0, 720.0);
+    assert!(bars.iter().all(|[from, to]| *to < 61.0 || *from > 239.0), "{bars:?}");
+}
+
+#[test]
 fn current_outage_is_drawn_before_the_history_has_it() {
     let mut shown = view(json!([zone_runs("fra", "xx")]), [0; 7], Vec::new());
     let checks = shown.probe.status.checks.as_mut().expect("checks");

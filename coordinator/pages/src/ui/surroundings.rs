@@ -41,6 +41,8 @@ pub struct Event {
     pub is_estimated: bool,
     /// Around an SLO: how much failed in this event, and is excluded from the budget.
     pub excluded: u64,
+    /// Whether it is a maintenance window that stopped the runs of all targets.
+    pub is_pause: bool,
     /// What happened, in words.
     pub name: String,
     /// The name of the game day or the maintenance. Empty for other kinds of events.

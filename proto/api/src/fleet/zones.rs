@@ -5,6 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::health::runs::Outcome;
+use crate::health::status::HealthState;
 use crate::probe::probes::{Verdict, Voter};
 use crate::probe::recent_runs::ZoneCondition;
 use crate::read::time::OptionalTime;
@@ -56,6 +57,9 @@ pub struct ZoneRow {
     /// Like `name`, with the display name of the probe. Absent if the probe has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub display_name: Option<String>,
+    /// The status that pages and commands show.
+    #[serde(default)]
+    pub state: HealthState,
     /// The votes of all zones combined.
     pub verdict: Verdict,
     /// Whether a maintenance window pauses the probe.

@@ -7,7 +7,7 @@ use probity_proto::v1::{Reason, VoterRecord};
 use crate::read::convert::{seconds_u, timestamp};
 
 /// Whether a zone has a known cause for giving no vote.
-pub(super) fn is_gap(view: &ZoneView<'_>) -> bool {
+pub(crate) fn is_gap(view: &ZoneView<'_>) -> bool {
     !matches!(view.condition, Condition::Up | Condition::Down | Condition::Unknown)
 }
 

@@ -47,7 +47,14 @@ fn large_table_has_pages_and_begins_with_failure() {
         assert_eq!(table["rows"][0]["name"], first, "{query}");
         assert_eq!(table["rows"].as_array().map(Vec::len), Some(rows), "{query}");
     }
-    assert_eq!(read(&fleet, "zones", "viewer")["zones"][0]["name"], "z9");
+}
+
+#[test]
+fn silent_zone_that_was_failing_lacks_results() {
+    let table = read(&fleet(), "zones", "viewer");
+
+    assert_eq!(table["failing"], 0);
+    assert_eq!(table["rows"][0]["state"], "no data");
 }
 
 #[test]

@@ -3,7 +3,7 @@
 
 use std::ops::Range;
 
-use probity_api::{FailingPeriod, History};
+use probity_api::{FailingPeriod, HealthState, History};
 
 use super::source::Source;
 use crate::ui::charts::seconds;
@@ -48,7 +48,10 @@ impl Band<'_> {
     /// Whether results are missing where the outage ended.
     pub(super) fn has_unseen_end(&self, history: &History) -> bool {
         let mut own = history.outages.iter().filter(|outage| outage.target == self.target);
-        own.any(|outage| outage.end_unseen && (self.from..=self.to).contains(&seconds(outage.end)))
+        own.any(|outage| {
+            (outage.end_unseen || outage.is_ongoing)
+                && (self.from..=self.to).contains(&seconds(outage.end))
+        })
     }
 
     fn gaps(&self, history: &History) -> impl Iterator<Item = Range<f64>> {
@@ -108,7 +111,15 @@ fn evaluated<'a>(source: &Source<'a>) -> Vec<Band<'a>> {
     let mut bands = Vec::new();
     for check in source.checks {
         let target = check.target_key().unwrap_or_default();
+        // A vote outlasts its runs. The history then has the outage, up to its last result.
+        let is_outdated = matches!(
+            check.health.observed(),
+            HealthState::NoData | HealthState::Paused | HealthState::Recovering
+        );
         let mut add = |extent: Extent, period: &FailingPeriod| {
+            if is_outdated && period.end.is_none() {
+                return;
+            }
             let to = period.end.map_or(f64::INFINITY, seconds);
             bands.push(Band { target, extent, from: seconds(period.start), to });
         };

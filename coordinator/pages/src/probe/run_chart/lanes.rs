@@ -125,7 +125,8 @@ impl<'a> Results<'a> {
             tally.add_run(run);
         }
         tally.is_in_outage = extent == Some(Extent::Down);
-        if self.is_complete_at(time.start) || time.end <= source.began {
+        let is_paused = source.pauses.iter().any(|pause| pause.contains(&middle));
+        if self.is_complete_at(time.start) || time.end <= source.began || is_paused {
             return tally;
         }
         let start = time.start + 2.0 * MARGIN_S;
@@ -139,7 +140,7 @@ impl<'a> Results<'a> {
         tally
     }
 
-    /// One bar for each cell. An outage cuts a cell in two, unless that is an individual run.
+    /// One bar for each cell. An outage or a pause cuts a cell, unless that is an individual run.
     fn bars(
         &self,
         source: &Source<'_>,
@@ -152,6 +153,7 @@ impl<'a> Results<'a> {
             if cell[1] - cell[0] > 1.5 * source.interval_s || !self.is_complete_at(cell[0]) {
                 let inside = cell[0] + MARGIN_S..cell[1] - MARGIN_S;
                 let ends = bands.iter().flat_map(|band| [band.from, band.to]);
+                let ends = ends.chain(source.pauses.iter().flat_map(|p| [p.start, p.end]));
                 cuts.extend(ends.map(|at| at - MARGIN_S).filter(|at| inside.contains(at)));
                 cuts.sort_by(f64::total_cmp);
                 cuts.dedup();

@@ -25,6 +25,8 @@ pub(crate) struct Source<'a> {
     /// When the data of the probe begin.
     pub(crate) began: f64,
     pub(crate) interval_s: f64,
+    /// The times in which the probe did not run.
+    pub(crate) pauses: Vec<Range<f64>>,
 }
 
 impl Source<'_> {

@@ -5,17 +5,18 @@
 
 use std::collections::BTreeMap;
 
-use probity_api::{Answer, ZoneColumn, ZoneRow, ZoneTable};
+use probity_api::{Answer, HealthState, ZoneColumn, ZoneRow, ZoneTable};
 use probity_coordinator_node::{Live, ProposeError};
-use probity_core::checks::zones::view::{self, ZoneView};
-use probity_core::{State, alerting, checks, maintenance, resource_key};
+use probity_core::checks::zones::view::{self, Condition, ZoneView};
+use probity_core::{State, alerting, checks, history, resource_key};
 use probity_pages::contains_words;
 use probity_proto::ResourceKind;
-use probity_proto::v1::{CheckRecord, Verdict};
+use probity_proto::v1::CheckRecord;
 use probity_resources::proposal::Vantage;
 
-use super::cells::{cell, is_gap};
 use crate::fleet::as_of::as_of;
+use crate::fleet::zones::cells::{cell, is_gap};
+use crate::health::{Assessor, describe, doubted_checks};
 use crate::read::convert::verdict;
 use crate::read::incremental::{StateReader, fold};
 use crate::read::owner_texts;
@@ -41,7 +42,10 @@ pub struct TableQuery {
 enum Rank {
     Down,
     FailsInZone,
+    /// A zone was failing when its results stopped.
+    WasFailing,
     Incomplete,
+    Degraded,
     NotCounted,
     Up,
     /// It is paused, or only lacks a role.
@@ -49,6 +53,7 @@ enum Rank {
 }
 
 struct Reading {
+    assessor: Assessor,
     scope: Scope,
     query: TableQuery,
     fleet_zones: usize,
@@ -63,8 +68,10 @@ pub(crate) async fn read(
     query: TableQuery,
 ) -> Result<Answer<ZoneTable>, ProposeError> {
     let scope = scope.clone();
-    let begin =
-        |state: &State, live: &Live<'_>| (Reading::begin(state, scope, query), as_of(state, live));
+    let assessor = Assessor::with(doubted_checks(node).await?);
+    let begin = |state: &State, live: &Live<'_>| {
+        (Reading::begin(state, assessor, scope, query), as_of(state, live))
+    };
     let (reading, as_of) = node.read_state("api::zones", begin).await?;
     let Reading { query, confined, columns, mut found, .. } =
         fold(node, |state| &state.checks, reading, Reading::see).await?;
@@ -77,7 +84,9 @@ pub(crate) async fn read(
     let page = query.page.clamp(1, pages);
     let shown: Vec<_> = found.drain((page - 1) * ROWS_PER_PAGE..).take(ROWS_PER_PAGE).collect();
     let build = move |state: &State, _: &Live<'_>| {
-        shown.iter().filter_map(|(_, name)| Some(row(state, state.checks.get(name)?))).collect()
+        let mut assessor = Assessor::default();
+        let checks = shown.iter().filter_map(|(_, name)| state.checks.get(name));
+        checks.map(|check| row(&mut assessor, state, check)).collect()
     };
     let rows = node.read_state("api::zones", build).await?;
     let mut zones: Vec<_> = columns.into_iter().map(|(name, c)| ZoneColumn { name, ..c }).collect();
@@ -87,10 +96,11 @@ pub(crate) async fn read(
 }
 
 impl Reading {
-    fn begin(state: &State, scope: Scope, query: TableQuery) -> Reading {
+    fn begin(state: &State, assessor: Assessor, scope: Scope, query: TableQuery) -> Reading {
         let fleet = view::of_fleet(state);
         let columns = fleet.iter().map(|zone| (zone.to_string(), ZoneColumn::default())).collect();
-        Reading { scope, query, fleet_zones: fleet.len(), confined: 0, columns, found: Vec::new() }
+        let fleet_zones = fleet.len();
+        Reading { assessor, scope, query, fleet_zones, confined: 0, columns, found: Vec::new() }
     }
 
     fn matches(&self, state: &State, check: &CheckRecord) -> bool {
@@ -109,12 +119,12 @@ impl Reading {
         if !self.matches(state, check) {
             return;
         }
-        let zones = view::of_check(state, check);
-        let rank = rank(state, check, &zones);
+        let zones = history::current_zones(state, check);
+        let rank = rank(state, check, &self.assessor.observe(state, check), &zones);
         for zone in &zones {
             let column = self.columns.entry(zone.zone.to_owned()).or_default();
             if zone.counts && rank != Rank::Idle {
-                column.failing += usize::from(zone.failing_since_us.is_some());
+                column.failing += usize::from(zone.condition == Condition::Down);
                 column.lacking += usize::from(is_gap(zone));
             }
         }
@@ -129,20 +139,18 @@ fn is_confined(check: &CheckRecord) -> bool {
         && check.spec.as_ref().is_some_and(|spec| Vantage::of(spec) == Vantage::AllZones)
 }
 
-fn is_paused(state: &State, check: &CheckRecord) -> bool {
-    maintenance::pause_of_check(state, check).is_some()
-}
-
-fn rank(state: &State, check: &CheckRecord, zones: &[ZoneView<'_>]) -> Rank {
-    let own = match check.verdict() {
-        Verdict::Down if alerting::is_standby(state, check) => return Rank::Idle,
-        Verdict::Unknown if is_paused(state, check) => return Rank::Idle,
-        Verdict::Down => Rank::Down,
-        Verdict::Unknown => Rank::Incomplete,
-        Verdict::Up => Rank::Up,
+fn rank(state: &State, check: &CheckRecord, status: &HealthState, zones: &[ZoneView<'_>]) -> Rank {
+    let own = match status {
+        HealthState::Down if alerting::is_standby(state, check) => return Rank::Idle,
+        HealthState::Paused => return Rank::Idle,
+        HealthState::Down => Rank::Down,
+        HealthState::NoData | HealthState::Pending | HealthState::Other(_) => Rank::Incomplete,
+        HealthState::Degraded | HealthState::Maintenance => Rank::Degraded,
+        HealthState::Recovering | HealthState::Up => Rank::Up,
     };
     let of_zone = |zone: &ZoneView<'_>| match (zone.counts, is_gap(zone)) {
-        (true, _) if zone.failing_since_us.is_some() => Rank::FailsInZone,
+        (true, _) if zone.condition == Condition::Down => Rank::FailsInZone,
+        (true, _) if zone.failing_since_us.is_some() => Rank::WasFailing,
         (true, true) => Rank::Incomplete,
         (false, true) => Rank::NotCounted,
         (_, false) => Rank::Up,
@@ -150,15 +158,17 @@ fn rank(state: &State, check: &CheckRecord, zones: &[ZoneView<'_>]) -> Rank {
     zones.iter().map(of_zone).fold(own, Rank::min)
 }
 
-fn row(state: &State, check: &CheckRecord) -> ZoneRow {
+fn row(assessor: &mut Assessor, state: &State, check: &CheckRecord) -> ZoneRow {
+    let status = describe(assessor, state, check).state;
     ZoneRow {
         namespace: check.namespace.clone(),
         probe: check.probe.clone(),
         name: check.check.split_once('/').unwrap_or_default().1.to_owned(),
         display_name: display_name(state, check),
         verdict: verdict(check.verdict()),
-        paused: is_paused(state, check),
-        cells: view::of_check(state, check).iter().map(cell).collect(),
+        paused: status == HealthState::Paused,
+        state: status,
+        cells: history::current_zones(state, check).iter().map(cell).collect(),
     }
 }
 
