@@ -17,6 +17,7 @@ use crate::read::convert::{text, time, timestamp, undo};
 use crate::read::hidden_keys::with_real_key;
 use crate::read::item::{Item, named};
 use crate::read::kind::Kind;
+use crate::read::scope::Scope;
 use crate::slo::status;
 
 /// The data that one item needs from the state. The replica's thread copies it, and another thread
@@ -81,6 +82,7 @@ pub(crate) fn find_item(
     live: &Live<'_>,
     kind: Kind,
     path: &[String],
+    scope: &Scope,
 ) -> Option<Picked> {
     match (kind, path) {
         (Kind::Members, [name]) => {

@@ -287,8 +287,9 @@ pub(crate) async fn read_one(
     scope: Scope,
 ) -> Result<Result<(Content, AsOf), ViewError>, ProposeError> {
     let wanted = path.clone();
+    let reader = scope.clone();
     let look = move |state: &State, live: &Live<'_>| {
-        (items::find_item(state, live, kind, &wanted), as_of(state, live))
+        (items::find_item(state, live, kind, &wanted, &reader), as_of(state, live))
     };
     let (picked, as_of) = node.read_state("api::lists::one", look).await?;
     let name = path.last().map_or("", String::as_str);

@@ -235,13 +235,13 @@ fn from_evidence(
     let finding = observed.filter(|_| is_present).and_then(|o| finding::sentence(state, o));
     facts.extend(finding.clone().map(|text| FactKind::Finding.with(text)));
     let headline = if is_present { parts.present.clone() } else { parts.in_the_past() };
-    let elsewhere = if is_present { parts.elsewhere.as_str() } else { "" };
+    let elsewhere = if is_present { parts.elsewhere.clone() } else { String::new() };
     parts.add_kind(outage.filter(|_| !is_outdated));
     let runbook = own.get(RUNBOOK).filter(|_| !parts.next_step.is_empty());
     Words {
         summary: parts.summary(&headline)
             + &worse(state, present.as_ref(), episode, zone)
-            + elsewhere,
+            + &elsewhere,
         label: parts.label(&headline),
         headline,
         facts,
