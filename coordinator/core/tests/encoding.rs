@@ -37,7 +37,7 @@ fn stored() -> BTreeMap<&'static str, Reencode> {
         RaftEntries StateRows SnapshotManifest BackupPart Formation OpenHistoryRecord
         HistorySegmentRecord HistorySweepRecord PastMaintenanceRecord GameDayLaneRecord
         LogFilesRecord BlindAlertRecord BlindCheckRecord BlindnessRecord PushRecord RouteHoursRecord
-        BlindSloRecord OverloadedCheckRecord PastRunsRecord IdentityRecord
+        BlindSloRecord OverloadedCheckRecord PastRunsRecord IdentityRecord PastNamesRecord
         DrillNoticeRecord DrillRecord DrillRunRecord DrillScheduleRecord ExternalAlertsRecord
         ScenarioRecord OutageRecord CheckAlertsRecord DepartedProberRecord InvitedProberRecord
         MaintenanceWindowRecord ObjectiveRecord PlacementPassRecord DeletedReceiverRecord

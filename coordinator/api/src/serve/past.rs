@@ -11,7 +11,7 @@ use probity_api::AsOf;
 use probity_coordinator_node::history_files::HistoryFiles;
 use probity_coordinator_node::{Live, ProposeError, dates};
 use probity_core::alerting::incidents::{Incident, all, archive};
-use probity_core::history::archive::{Filter, Reader, decode};
+use probity_core::history::archive::{Filter, Names, Reader, decode};
 use probity_core::{Key, Record, State, gameday, number_key, path_key};
 use probity_proto::v1::*;
 
@@ -79,16 +79,24 @@ struct Selection {
     past: Past,
     query: Query,
     filter: Filter,
+    /// For incidents: the subject of the query, with its former names.
+    names: Option<Names>,
 }
 
 impl Selection {
-    fn incident(&self, state: &State, incident: &Incident<'_>) -> Option<(Key, Picked)> {
+    /// Whether a query selects an episode of the state.
+    fn has_episode(&self, state: &State, episode: &EpisodeRecord) -> bool {
+        self.query.includes(&episode.namespace)
+            && self.names.as_ref().is_none_or(|names| archive::is_about(state, episode, names))
+    }
+
+    fn incident(
+        &self,
+        state: &State,
+        incident: &Incident<'_>,
+        is_wanted: impl Fn(&EpisodeRecord) -> bool,
+    ) -> Option<(Key, Picked)> {
         let seen = incident.within(|namespace| self.query.scope.may_read(namespace))?;
-        let is_wanted = |episode: &EpisodeRecord| {
-            self.query.includes(&episode.namespace)
-                && (self.query.subject.is_none()
-                    || archive::subjects(state, episode).iter().any(|s| self.query.concerns(s)))
-        };
         let until_us = seen.resolved_at_us().unwrap_or(i64::MAX);
         if !seen.own().any(is_wanted) || !self.filter.has_time(seen.opened_at_us(), until_us) {
             return None;
@@ -127,7 +135,14 @@ impl Selection {
                 let Some(first) = records.first() else { return Vec::new() };
                 let state = archive::open(meta, records);
                 let found = all(&state).remove(&(first.order as u64));
-                Vec::from_iter(found.and_then(|incident| self.incident(&state, &incident)))
+                let names = self.names.as_ref();
+                let named = names.map(|names| archive::open_about(meta, records, Some(names)));
+                let is_wanted = |episode: &EpisodeRecord| match &named {
+                    Some(named) => named.episodes.get(&episode.id).is_some(),
+                    None => self.query.includes(&episode.namespace),
+                };
+                let item = found.and_then(|incident| self.incident(&state, &incident, is_wanted));
+                Vec::from_iter(item)
             }
             Past::GameDays => {
                 let states = records.iter().filter_map(|one| gameday::open_archived(meta, one));
@@ -177,15 +192,26 @@ pub(crate) async fn list(
     if let Some(after) = query.after.filter(|_| past == Past::Audit) {
         from = from.max(Some((i64::try_from(after).unwrap_or(i64::MAX), Key::default())));
     }
-    let look =
-        |state: &State, live: &Live<'_>| (as_of(state, live), live.now_us, state.meta().clone());
-    let (fresh, now_us, meta) = node.read_state("api::past::list", look).await?;
+    let subject = query.subject.clone().filter(|_| past == Past::Incidents);
+    let (namespace, scope) = (query.namespace.clone(), query.scope.clone());
+    let look = move |state: &State, live: &Live<'_>| {
+        let names = subject.map(|subject| {
+            Names::of(state, namespace.as_deref(), &subject, |of| scope.may_read(of))
+        });
+        (as_of(state, live), live.now_us, state.meta().clone(), names)
+    };
+    let (fresh, now_us, meta, names) = node.read_state("api::past::list", look).await?;
     let [since_us, until_us] = query.span.dates_us(dates::date_us(now_us));
-    let filter = Filter {
-        kind: past.kind(),
-        namespace: query.namespace.clone(),
-        time_us: since_us.map_or(i64::MIN, dates::log_us)..until_us.map_or(i64::MAX, dates::log_us),
-        subjects: Vec::from_iter(query.subject.clone().filter(|_| past != Past::GameDays)),
+    let time_us =
+        since_us.map_or(i64::MIN, dates::log_us)..until_us.map_or(i64::MAX, dates::log_us);
+    let filter = match &names {
+        Some(names) => names.filter(past.kind(), time_us),
+        None => Filter {
+            kind: past.kind(),
+            namespace: query.namespace.clone(),
+            time_us,
+            subjects: Vec::from_iter(query.subject.clone().filter(|_| past == Past::Audit)),
+        },
     };
     let next_rank = from.as_ref().map_or(i64::MIN, |(rank, _)| *rank);
     let list = List {
@@ -196,7 +222,7 @@ pub(crate) async fn list(
         files: node.history_files(),
         meta,
         page: Page::new(query.size, query.form),
-        selection: Selection { past, query, filter },
+        selection: Selection { past, query, filter, names },
     };
     let List { page, reader, .. } = run(node, list).await?;
     Ok(Ok((Content::Page(page), AsOf { missing_files: reader.missing_files, ..fresh })))
@@ -282,7 +308,8 @@ impl List {
                 parts.retain(|part| part.order == number as i64);
                 Some(Recent::Parts(parts))
             } else {
-                let items = Vec::from_iter(self.selection.incident(state, &incident));
+                let is_wanted = |one: &EpisodeRecord| self.selection.has_episode(state, one);
+                let items = Vec::from_iter(self.selection.incident(state, &incident, is_wanted));
                 (is_split || !items.is_empty()).then_some(Recent::Items(items))
             };
             if !self.pass(rank, found, turn) {

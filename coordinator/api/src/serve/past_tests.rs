@@ -73,6 +73,29 @@ impl Lab {
         self.state.load(EpisodeRecord::TABLE, &episode.id, &stored).expect("an episode");
     }
 
+    /// Gives the records of a deleted probe to a new one. Both are `NAMESPACE/NAME`.
+    fn rename(&mut self, from: &str, to: &str) {
+        let [from, to] = [from, to].map(|path| {
+            let (namespace, name) = path.split_once('/').expect("a namespace and a name");
+            let [kind, namespace, name] = ["Probe", namespace, name].map(str::to_owned);
+            ResourceKey { kind, namespace, name }
+        });
+        self.state.identities.put(IdentityRecord {
+            namespace: from.namespace.clone(),
+            probe: from.name.clone(),
+            deleted_at_us: START_US,
+            ..IdentityRecord::default()
+        });
+        let ResourceKey { kind, namespace, name } = to.clone();
+        let spec = Some(resource::Spec::Probe(ProbeSpec::default()));
+        self.apply(Op::ApplyResources(ApplyResources {
+            base_revision: self.state.meta().resource_revision,
+            put: vec![Resource { kind, namespace, name, spec, ..Resource::default() }],
+            renames: vec![Rename { from: Some(from), to: Some(to) }],
+            ..ApplyResources::default()
+        }));
+    }
+
     /// Moves the surplus of alerts to the archive, and writes its files.
     fn trim(&mut self) {
         self.state.meta_mut().is_trim_due = true;
@@ -170,6 +193,28 @@ fn list_has_each_incident_once_from_the_state_and_the_archive() {
         ("", "viewer:billing", vec![]),
         ("since=2026-06-02&until=2026-06-02T03:00:00Z", "viewer", vec![26, 25, 24]),
         ("for=probe/web-7", "viewer", vec![7]),
+    ] {
+        let listed = numbers(&fixed, &format!("incidents?{query}"), grant);
+
+        assert_eq!(listed, expected, "{query} as {grant}");
+    }
+}
+
+#[test]
+fn archived_incident_is_found_under_the_present_name() {
+    let mut lab = with_incidents();
+    lab.trim();
+
+    lab.rename("shop/web-7", "shop/store");
+    lab.rename("shop/web-8", "pay/till");
+
+    let fixed = lab.fixed();
+    for (query, grant, expected) in [
+        ("namespace=shop&for=Probe/store", "viewer:shop", vec![7]),
+        ("namespace=pay&for=Probe/till", "viewer", vec![8]),
+        ("for=probe/till", "viewer", vec![8]),
+        ("for=Probe/till", "viewer:pay", vec![]),
+        ("for=Probe/till", "viewer:shop", vec![]),
     ] {
         let listed = numbers(&fixed, &format!("incidents?{query}"), grant);
 

@@ -81,6 +81,7 @@ pub(crate) fn advance(state: &mut State) {
         if sweep.after.is_empty() && tier == Tier::HOURS {
             past::prune_deleted(state);
             identities::expire(state, is_expired);
+            super::archive::names::expire(state, is_expired);
         }
         let next_sweep_in = tier.sweep_us - (now - DELAY_US).rem_euclid(tier.sweep_us);
         let pause = if sweep.after.is_empty() { next_sweep_in } else { PAUSE_US };

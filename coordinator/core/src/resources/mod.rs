@@ -88,6 +88,7 @@ pub(crate) fn apply(
     crate::gameday::launch::on_resources_changed(state, &changed, &command.actor);
     crate::drills::on_resources_changed(state, &changed);
     history::identities::trim(state);
+    history::archive::names::trim(state);
     slo::identities::trim(state);
     changes.truncate(reported);
     Ok(changes)

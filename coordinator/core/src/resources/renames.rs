@@ -124,6 +124,7 @@ pub(super) fn apply(state: &mut State, command: &Command, renamings: &[Renaming<
                 renamed.objectives.insert((to.namespace.clone(), name));
             }
         }
+        history::archive::names::rename(state, renaming);
         silences::follow_rename(state, renaming);
         renamed.formers.insert(table_key(to), state.remove_resource(&table_key(from)));
         let subject = format!("{}/{}", from.kind, from.name);

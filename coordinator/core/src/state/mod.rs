@@ -283,6 +283,8 @@ state! {
     past_runs: PastRunsRecord = 125, key |r| Key::from(&r.check);
     /// The former names of probes, and the deleted probes.
     identities: IdentityRecord = 1350, key |r| path_key([&r.namespace, &r.probe]);
+    /// The former names of probes and SLOs in the archive.
+    past_names: PastNamesRecord = 1500, key |r| path_key([&r.kind, &r.name, &r.namespace]);
     /// The files of the history, by tier and age.
     history_segments: HistorySegmentRecord = 121,
         key |r| path_key([r.tier().as_str_name(), &number_key(r.number)]);

@@ -13,7 +13,7 @@ use super::view::own_number;
 use crate::alerting::HasSource;
 use crate::alerting::alerts::{definitions, retention};
 use crate::alerting::outages::closing;
-use crate::history::archive::decode;
+use crate::history::archive::{Names, decode};
 use crate::state::archive::{self, pack_subjects};
 use crate::state::{Rule, State};
 use crate::table::pair_prefix;
@@ -24,6 +24,8 @@ pub const PROBERS_BEFORE_US: i64 = 300_000_000;
 const PART_EPISODES_MAX: usize = 32;
 /// A part keeps this many events of probers. A timeline shows fewer.
 const PROBER_EVENTS_MAX: usize = 100;
+/// The serial number of a part that has not entered the archive.
+const UNARCHIVED: u64 = u64::MAX;
 
 /// Moves these episodes, with their notifications, from the state into the archive.
 pub(crate) fn move_out(state: &mut State, ids: &[String]) {
@@ -56,11 +58,21 @@ pub fn pack<'a>(
 }
 
 /// What an episode is about, and the number by which it leads to its incident.
-pub fn subjects(state: &State, episode: &EpisodeRecord) -> Vec<String> {
+fn subjects(state: &State, episode: &EpisodeRecord) -> Vec<String> {
     let mut subjects = vec![episode.source().subject()];
     subjects.extend(definitions::probe_of(state, episode).map(|probe| format!("Probe/{probe}")));
     subjects.extend([episode.number, own_number(episode)].map(|n| format!("Incident/{n}")));
     subjects
+}
+
+/// Whether an episode that is still in the state has one of the names.
+pub fn is_about(state: &State, episode: &EpisodeRecord, names: &Names) -> bool {
+    has_name(state, episode, names, UNARCHIVED)
+}
+
+fn has_name(state: &State, episode: &EpisodeRecord, names: &Names, serial: u64) -> bool {
+    let is_named = |subject: &String| names.has_alert(&episode.namespace, subject, serial);
+    names.has_namespace(&episode.namespace) && subjects(state, episode).iter().any(is_named)
 }
 
 fn pack_part(
@@ -102,7 +114,7 @@ fn pack_part(
     ArchivedRecord {
         kind: ArchiveKind::Incident as i32,
         share: episodes.first().map(|e| e.namespace.clone()).unwrap_or_default(),
-        serial: 0,
+        serial: UNARCHIVED,
         order: number as i64,
         from_us,
         until_us,
@@ -114,13 +126,21 @@ fn pack_part(
 
 /// Returns a state that has only these parts of an incident. `meta` gives it the cluster's time.
 pub fn open(meta: &MetaRecord, parts: &[ArchivedRecord]) -> State {
+    open_about(meta, parts, None)
+}
+
+/// Like [`open`]. With `names`, the state has only the episodes that have one of them.
+pub fn open_about(meta: &MetaRecord, parts: &[ArchivedRecord], names: Option<&Names>) -> State {
     let mut state = State::new();
     state.meta_mut().clone_from(meta);
-    for part in parts.iter().filter_map(decode::<ArchivedIncident>) {
+    for record in parts {
+        let Some(part) = decode::<ArchivedIncident>(record) else { continue };
         let mut timelines = part.timelines.into_iter();
         for episode in part.episodes {
             let timeline = timelines.next().unwrap_or_default().timeline;
-            retention::restore(&mut state, EpisodeRecord { timeline, ..episode });
+            if names.is_none_or(|names| has_name(&state, &episode, names, record.serial)) {
+                retention::restore(&mut state, EpisodeRecord { timeline, ..episode });
+            }
         }
         for row in part.deliveries {
             state.outbox.put(row);

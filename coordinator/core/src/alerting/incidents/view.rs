@@ -60,7 +60,12 @@ impl<'a> Incident<'a> {
 
     /// The part of the incident in some namespaces, or `None` if it has no alert there.
     pub fn within(&self, is_included: impl Fn(&str) -> bool) -> Option<Incident<'a>> {
-        let episodes = self.episodes.iter().copied().filter(|e| is_included(&e.namespace));
+        self.part(|episode| is_included(&episode.namespace))
+    }
+
+    /// The part of the incident with some of its episodes, or `None` if it has none of them.
+    pub fn part(&self, is_included: impl Fn(&EpisodeRecord) -> bool) -> Option<Incident<'a>> {
+        let episodes = self.episodes.iter().copied().filter(|episode| is_included(episode));
         let episodes: Vec<&EpisodeRecord> = episodes.collect();
         (!episodes.is_empty()).then_some(Incident { number: self.number, episodes })
     }

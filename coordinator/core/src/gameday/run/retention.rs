@@ -60,6 +60,9 @@ fn pack(state: &State, day: &GameDayRecord) -> Option<ArchivedRecord> {
     let summary = ArchivedGameDay { day: Some(day.clone()), faults, lanes: Vec::new() };
     let lanes = lanes::of_game_day(state, plan).cloned().collect();
     let detail = ArchivedGameDay { lanes, ..ArchivedGameDay::default() };
+    let probes = day.accounts.iter().map(|account| format!("Probe/{}", account.probe));
+    let slos = day.budgets.iter().map(|budget| format!("SLO/{}", budget.slo));
+    let subjects = probes.chain(slos).chain([format!("GameDay/{}", plan.name)]);
     Some(ArchivedRecord {
         kind: ArchiveKind::GameDay as i32,
         share: plan.namespace.clone(),
@@ -67,7 +70,7 @@ fn pack(state: &State, day: &GameDayRecord) -> Option<ArchivedRecord> {
         order: day.started_at_us,
         from_us: day.started_at_us,
         until_us: day.ended_at_us,
-        subjects: archive::pack_subjects([format!("GameDay/{}", plan.name)]).into(),
+        subjects: archive::pack_subjects(subjects).into(),
         summary: summary.encode_to_vec().into(),
         detail: detail.encode_to_vec().into(),
     })

@@ -10,7 +10,9 @@
 //! [`Reader`] opens only the files that it needs.
 
 mod files;
+pub(crate) mod names;
 mod reader;
 
 pub(crate) use files::{advance, next_deadline};
+pub use names::Names;
 pub use reader::{Filter, Reader, decode, namespace_of};

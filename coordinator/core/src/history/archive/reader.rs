@@ -214,6 +214,18 @@ impl Reader {
         taken
     }
 
+    /// Like [`Reader::take`], but only the parts that the filter selects.
+    pub fn take_wanted(
+        &mut self,
+        rank: i64,
+        load: &mut impl FnMut(u64) -> Option<Vec<u8>>,
+    ) -> Vec<ArchivedRecord> {
+        self.others.clear();
+        let mut taken = self.take(rank, load);
+        taken.retain(|record| self.wants_record(record));
+        taken
+    }
+
     /// Skips the records of a rank, and those before it. Reads no file.
     pub fn skip(&mut self, rank: i64) {
         self.first_rank = rank.saturating_add(1);
