@@ -35,6 +35,7 @@ pub use read::hidden_keys::with_real_key;
 pub use read::incremental::{StateReader, TimeSlice, fold, fold_kind, walk};
 pub use read::item::{Item, Listed};
 pub use read::large_answers::count_until_sent;
+pub use read::named_records::GameDaySearch;
 pub use read::owner_texts;
 pub use read::page::PageSize;
 pub use read::routes::{PREFIX, Route};
@@ -44,7 +45,7 @@ pub use resources::diff::diff;
 pub use serve::answer::{Answer, slot};
 pub use serve::boxed::{
     Read, answer, compliance, histories, incident, latest_runs, newest_runs, objects, probe_list,
-    status, survey, total, uptime, wall, zone_table,
+    slo_events, status, survey, total, uptime, wall, zone_table,
 };
 #[cfg(any(test, feature = "fixed-state"))]
 pub use serve::fixed_state::FixedState;

@@ -8,11 +8,12 @@
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ToSpan};
 use probity_api::History;
-use probity_coordinator_api::histories;
 use probity_coordinator_api::history::{HistoryOf, Period};
+use probity_coordinator_api::{GameDaySearch, histories};
 use probity_coordinator_node::dates;
 use probity_coordinator_node::{Node, ProposeError};
 use probity_core::checks;
+use probity_core::history::archive::Names;
 use probity_pages::Downtime;
 use probity_pages::public::{Day, ServiceOutage};
 use probity_proto::v1::{GameDayRecord, ProbeAccount, PublicService};
@@ -22,6 +23,8 @@ use super::outages;
 
 const DAYS: i64 = 90;
 const HOUR_S: i64 = 3_600;
+/// The page marks this many archived game days of a service: one in each hour.
+const GAME_DAYS_MAX: usize = DAYS as usize * 24;
 
 /// The last 90 days of a service.
 pub(super) struct Past {
@@ -44,14 +47,22 @@ pub(super) async fn read(
     let found = histories(node, of.collect(), Period::newest(DAYS * 24 * HOUR_S, HOUR_S)).await?;
     let service = service.clone();
     let look = node.query(move |state, _| {
-        let felt = state.game_days.iter().filter(|day| was_felt(day, &service));
-        let game_days: Vec<_> = felt.map(|day| (day.injected_at_us, day.ended_at_us)).collect();
+        let mut names = Names::default();
+        for (namespace, probe) in probes(&service) {
+            names.add(state, namespace, &format!("Probe/{probe}"), |_| true);
+        }
+        let recent = Vec::from_iter(state.game_days.iter().filter_map(|d| felt_time(d, &names)));
+        let since_us = state.now() - DAYS * 24 * HOUR_S * 1_000_000;
+        let archived = GameDaySearch::new(state, &names, since_us..i64::MAX);
         let own = probes(&service).filter_map(|(namespace, probe)| {
             checks::records_of_probe(state, namespace, probe).next()
         });
-        (state.now(), game_days, own.map(|check| check.interval_us).max().unwrap_or(0))
+        let interval_us = own.map(|check| check.interval_us).max().unwrap_or(0);
+        (state.now(), interval_us, names, recent, archived)
     });
-    let (now_us, game_days, interval_us) = look.await?;
+    let (now_us, interval_us, names, mut game_days, archived) = look.await?;
+    let convert = move |day: &GameDayRecord| felt_time(day, &names);
+    game_days.extend(archived.find(node, GAME_DAYS_MAX, convert).await?);
     let now = dates::timestamp(now_us);
     let (mut days, uptime) = sum_days(&found, now, zone);
     let mut outages = outages::of_service(&found, interval_us as i64);
@@ -68,13 +79,14 @@ pub(super) async fn read(
     Ok(Past { days, uptime, outages })
 }
 
-/// Whether runs of the service failed during a game day.
-fn was_felt(day: &GameDayRecord, service: &PublicService) -> bool {
-    let namespace = day.plan.as_ref().map_or("", |plan| &plan.namespace);
-    day.accounts.iter().any(|ProbeAccount { probe, start, end, .. }| {
+/// The start and the end of a game day, if runs of one of the named probes failed in it.
+fn felt_time(day: &GameDayRecord, names: &Names) -> Option<(i64, i64)> {
+    let namespace = &day.plan.as_ref()?.namespace;
+    let was_felt = day.accounts.iter().any(|ProbeAccount { probe, start, end, .. }| {
         let has_failed = end.as_ref().map(|end| end.bad) > start.as_ref().map(|start| start.bad);
-        has_failed && probes(service).any(|own| own == (namespace, probe))
-    })
+        has_failed && names.had_at(namespace, &format!("Probe/{probe}"), day.started_at_us)
+    });
+    was_felt.then_some((day.injected_at_us, day.ended_at_us))
 }
 
 /// The index of the day that contains a time.

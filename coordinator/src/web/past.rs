@@ -142,8 +142,7 @@ impl Reader {
         slo: &str,
     ) -> Result<Surroundings, Problem> {
         let (namespace, slo, node) = (namespace.to_owned(), slo.to_owned(), &self.shared.node);
-        let found =
-            node.query(move |state, _| api::slo::events::of_objective(state, &namespace, &slo));
+        let found = api::slo_events(node, &self.scope, namespace, slo);
         let trace_url = self.shared.operator.config.links.trace_url.clone();
         Ok(Surroundings { trace_url, ..found.await? })
     }

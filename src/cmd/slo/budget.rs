@@ -120,7 +120,24 @@ fn lines(Object { metadata, status, .. }: &Object<BudgetUse>) -> Vec<Line> {
     }
     lines.push(Line::default());
     lines.extend(table.lines());
+    if let Some(note) = period_note(status) {
+        lines.extend([Line::default(), note.into()]);
+    }
     lines
+}
+
+/// Explains why `slo report` has another figure for a rolling window.
+fn period_note(BudgetUse { slo, open_period, .. }: &BudgetUse) -> Option<String> {
+    let open = open_period.as_ref().filter(|_| slo.period.is_none())?;
+    let spent_ppm = open.spent_ppm.filter(|ppm| *ppm != slo.budget.spent_ppm)?;
+    Some(format!(
+        "This window is the last {}. `slo report` shows the month {} ({}), which has spent {} of \
+         its own budget.",
+        duration(slo.window_seconds),
+        open.period.name,
+        open.period.time_zone,
+        percent::exact(spent_ppm),
+    ))
 }
 
 fn row(part: &BudgetPart, share: String, unit: &SloUnit) -> [String; 5] {
@@ -135,4 +152,25 @@ fn row(part: &BudgetPart, share: String, unit: &SloUnit) -> [String; 5] {
         None => "goes on".to_owned(),
     });
     [name, share, optional(&bad), date_time(part.start), optional(&lasted)]
+}
+
+#[cfg(test)]
+mod tests {
+    use probity_api::PeriodResult;
+
+    use super::*;
+
+    #[test]
+    fn rolling_window_names_the_period_that_has_another_figure() {
+        let mut open = PeriodResult { spent_ppm: Some(250_000), ..PeriodResult::default() };
+        open.period.name = "2027-01".to_owned();
+        open.period.time_zone = "UTC".to_owned();
+        let mut budget = BudgetUse { open_period: Some(open), ..BudgetUse::default() };
+
+        let note = period_note(&budget).expect("a note");
+
+        assert!(note.contains("the month 2027-01 (UTC), which has spent 25% of"), "{note}");
+        budget.slo.budget.spent_ppm = 250_000;
+        assert_eq!(period_note(&budget), None);
+    }
 }

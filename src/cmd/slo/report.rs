@@ -25,7 +25,7 @@ const COLUMNS: [Column; 6] = [
     ("RESULT", |_, p| p.verdict()),
     ("OBJECTIVE", |_, p| target(p.target_ppm)),
     ("ACHIEVED", |_, p| optional(&p.achieved_ppm.map(|ppm| percent::exact(ppm.into())))),
-    ("BUDGET SPENT", |_, p| optional(&p.spent_ppm.map(percent::exact))),
+    ("PERIOD BUDGET SPENT", |_, p| optional(&p.spent_ppm.map(percent::exact))),
 ];
 const WIDE: [Column; 5] = [
     ("TIME ZONE", |_, p| cell(&p.period.time_zone)),

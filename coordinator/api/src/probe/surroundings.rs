@@ -20,25 +20,35 @@ use crate::health::evidence;
 use crate::read::convert::{time, timestamp};
 
 /// Maximum number of events of each kind. The newest ones are read.
-const EVENTS_MAX: usize = 100;
+pub(crate) const EVENTS_MAX: usize = 100;
 /// Maximum number of checks that one search in this module looks at, for example to find a check
 /// that is down. The limit keeps the read of the state short.
 const CHECKS_MAX: usize = 200;
-/// A game day caused an outage that begins within this many seconds of its faults.
+/// The starts of a game day and of an outage that it caused can differ by this many seconds.
 const SAME_START_S: i64 = 30;
 
 /// Returns what happened around a probe, such as alerts, game days and maintenance windows. The
 /// result is empty if the probe does not exist.
 pub fn of_probe(state: &State, namespace: &str, name: &str) -> Surroundings {
+    let days = state.game_days.prefix(&key::prefix(&[namespace]));
+    let days = days.filter(|day| day.accounts.iter().any(|account| account.probe == name));
+    of_probe_with(state, namespace, name, days.filter_map(game_day).collect(), Vec::new())
+}
+
+/// Like [`of_probe`], with the game days in `events`, and with `archived` incidents.
+pub(crate) fn of_probe_with(
+    state: &State,
+    namespace: &str,
+    name: &str,
+    mut events: Vec<Event>,
+    archived: Vec<Event>,
+) -> Surroundings {
     let Some(probe) =
         state.resources.get(&resource_key(ResourceKind::Probe.name(), namespace, name))
     else {
         return Surroundings::default();
     };
-    let days = state.game_days.prefix(&key::prefix(&[namespace]));
-    let days = days.filter(|day| day.accounts.iter().any(|account| account.probe == name));
-    let mut events: Vec<Event> = days.filter_map(game_day).collect();
-    add_incidents(state, namespace, &mut events, |of| incident(state, of, name));
+    add_incidents(state, namespace, &mut events, archived, |of| incident(state, of, name));
     events.extend(windows(state, |of, spec| {
         of == namespace && maintenance::selects_any_of(state, spec, probe)
     }));
@@ -78,6 +88,7 @@ pub fn game_day(day: &GameDayRecord) -> Option<Event> {
         kind: EventKind::GameDay,
         from: time(day.injected_at_us)?,
         to: time(day.ended_at_us).map(|end| time(day.undone_at_us).unwrap_or(end)),
+        ended_at: time(day.ended_at_us),
         name: format!("game day {name}"),
         resource: name.clone(),
         path: format!("/gamedays/{namespace}/{name}"),
@@ -86,24 +97,25 @@ pub fn game_day(day: &GameDayRecord) -> Option<Event> {
 }
 
 /// Adds the incidents for which `event_of` gives an event to `events`, which holds game days. An
-/// incident that a game day caused becomes a part of that game day's event.
+/// incident that a game day caused becomes a part of that game day's event. Each of
+/// `archived` replaces the event that the state gives for the same incident.
 pub(crate) fn add_incidents(
     state: &State,
     namespace: &str,
     events: &mut Vec<Event>,
+    mut archived: Vec<Event>,
     event_of: impl Fn(&Incident<'_>) -> Option<Event>,
 ) {
     let all = incidents::all(state);
     let own = all.values().rev().filter_map(|whole| event_of(&whole.within(|of| of == namespace)?));
-    let own: Vec<Event> = own.take(EVENTS_MAX).collect();
+    let own = own.filter(|new| archived.iter().all(|old| old.incidents != new.incidents));
+    let mut own: Vec<Event> = own.take(EVENTS_MAX).collect();
+    own.append(&mut archived);
+    own.sort_by_key(|event| Reverse(event.incidents.first().copied()));
+    own.truncate(EVENTS_MAX);
     for new in own.into_iter().rev() {
-        let is_cause = |day: &&mut Event| {
-            let distance_s = (new.from.as_second() - day.from.as_second()).abs();
-            let fired_before_end = day.to.is_none_or(|to| new.fired_at <= Some(to));
-            new.fired_at >= Some(day.from) && (distance_s <= SAME_START_S || fired_before_end)
-        };
         let days = events.iter_mut().filter(|old| old.kind == EventKind::GameDay);
-        match days.filter(is_cause).max_by_key(|day| day.from) {
+        match days.filter(|day| has_caused(day, &new)).max_by_key(|day| day.from) {
             Some(day) if new.kind == EventKind::Incident => {
                 day.caused_bad_runs += new.outage.as_ref().map_or(0, |outage| outage.bad_runs);
                 day.incidents.extend(new.incidents);
@@ -116,8 +128,21 @@ pub(crate) fn add_incidents(
     }
 }
 
+/// Whether a game day has caused an incident.
+fn has_caused(day: &Event, incident: &Event) -> bool {
+    let later_s = incident.from.as_second() - day.from.as_second();
+    let fired_before_undo = day.to.is_none_or(|to| incident.fired_at <= Some(to));
+    // Only an outage of runs has an exact start.
+    let is_exact = incident.outage.as_ref().is_some_and(|outage| outage.bad_runs > 0);
+    let began_outside =
+        later_s < -SAME_START_S || day.ended_at.is_some_and(|end| incident.from > end);
+    incident.fired_at >= Some(day.from)
+        && (later_s.abs() <= SAME_START_S || fired_before_undo)
+        && !(is_exact && began_outside)
+}
+
 /// Returns the event of an incident, or `None` if no alert about `probe` began in it.
-fn incident(state: &State, incident: &Incident<'_>, probe: &str) -> Option<Event> {
+pub(crate) fn incident(state: &State, incident: &Incident<'_>, probe: &str) -> Option<Event> {
     let own: Vec<_> = incident.own().filter(|e| news::probe_of(state, e) == Some(probe)).collect();
     let outage = incident.probe_outages(state).remove(&(own.first()?.namespace.as_str(), probe));
     let outage = outage.or_else(|| incident.outage(state));
@@ -228,4 +253,32 @@ pub fn steps_in(document: &str) -> Option<String> {
     let document: serde_json::Value = serde_json::from_str(document).ok()?;
     let steps = |part: &str| document[part]["annotations"]["steps"].as_str().map(str::to_owned);
     steps("metadata").or_else(|| steps("spec"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn game_day_causes_only_outages_that_begin_in_it() {
+        let at = |second| jiff::Timestamp::from_second(second).expect("a time");
+        let day =
+            Event { from: at(100), to: Some(at(110)), ended_at: Some(at(115)), ..Event::default() };
+        for (began, fired, expected) in [
+            (99, 105, true),
+            (102, 160, true),
+            (113, 170, true),
+            (119, 180, false),
+            (40, 105, false),
+        ] {
+            let incident = Event {
+                from: at(began),
+                fired_at: Some(at(fired)),
+                outage: Some(probity_api::Outage { bad_runs: 5, ..Default::default() }),
+                ..Event::default()
+            };
+
+            assert_eq!(has_caused(&day, &incident), expected, "began at {began}");
+        }
+    }
 }

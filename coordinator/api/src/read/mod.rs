@@ -8,6 +8,7 @@ pub(crate) mod incremental;
 pub(crate) mod item;
 pub(crate) mod kind;
 pub(crate) mod large_answers;
+pub(crate) mod named_records;
 pub mod owner_texts;
 pub(crate) mod page;
 pub(crate) mod problems;

@@ -123,7 +123,7 @@ async fn read<T: Send + 'static>(
         }
         ReadRequest::Report(report, namespace, name) => {
             let sources = host.map(|host| host as &dyn MetricSources);
-            slo::report(node, sources, report, namespace, name).await?
+            slo::report(node, scope, sources, report, namespace, name).await?
         }
         ReadRequest::Compliance(asked) => match slo::compliance::list(node, scope, asked).await? {
             Ok(wire::Answer { as_of, body }) => {

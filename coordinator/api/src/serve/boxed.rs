@@ -68,6 +68,16 @@ pub fn compliance<'a>(
     Box::pin(crate::slo::compliance::list(node, scope, asked))
 }
 
+/// Reads what happened around an objective. The caller checks the right to read its namespace.
+pub fn slo_events<'a>(
+    node: &'a Node,
+    scope: &'a Scope,
+    namespace: String,
+    name: String,
+) -> Read<'a, probity_pages::surroundings::Surroundings> {
+    Box::pin(crate::slo::events::read(node, scope, namespace, name))
+}
+
 /// Reads the health of the cluster. The caller may reuse a recent survey.
 pub fn status<'a>(
     node: &'a Node,

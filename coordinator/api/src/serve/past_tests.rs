@@ -223,6 +223,24 @@ fn archived_incident_is_found_under_the_present_name() {
 }
 
 #[test]
+fn slo_has_the_archived_incident_of_its_renamed_probe() {
+    let mut lab = with_incidents();
+    lab.trim();
+    lab.rename("shop/web-7", "shop/store");
+    let spec = SloSpec { probe: "store".to_owned(), ..SloSpec::default() };
+    let [kind, namespace, name] = ["SLO", "shop", "sales"].map(str::to_owned);
+    let spec = Some(resource::Spec::Slo(spec));
+    let slo = Resource { kind, namespace, name, spec, ..Resource::default() };
+    lab.state.resources.put(slo.clone());
+
+    let (fixed, scope) = (lab.fixed(), scope("viewer:shop"));
+    let found = FixedState::done(crate::slo::events::read(&fixed, &scope, slo.namespace, slo.name));
+
+    let incidents = found.events.iter().flat_map(|event| &event.incidents);
+    assert_eq!(Vec::from_iter(incidents), [&7]);
+}
+
+#[test]
 fn list_counts_the_files_that_it_lacks() {
     let mut lab = with_incidents();
     lab.trim();

@@ -10,8 +10,8 @@ use probity_core::slo::{self, Explain};
 use probity_pages::surroundings::{Event, EventKind, Spending, Surroundings};
 use probity_proto::v1::{CountUnit, SloSpec};
 
-use super::spending;
-use super::{events, freshness, status};
+use super::causes::Causes;
+use super::{compliance, events, freshness, spending, status};
 use crate::read::convert::timestamp;
 
 /// What the state knows about the budget of one objective.
@@ -29,17 +29,25 @@ struct Counts {
     now: Timestamp,
 }
 
-pub(super) fn read(state: &State, namespace: &str, name: &str, now_us: i64) -> Option<Found> {
+pub(super) fn read(
+    state: &State,
+    namespace: &str,
+    name: &str,
+    causes: Causes,
+    now_us: i64,
+) -> Option<Found> {
     let (_, spec) = slo::find(state, namespace, name)?;
     // The time of the state stands still while nothing is committed.
     let stale = freshness::why_stale(state, namespace, name, now_us);
     let slo = Slo { stale, ..status::of(state, namespace, name)? };
-    let mut found = Found { budget: BudgetUse { slo, ..BudgetUse::default() }, counts: None };
+    let open_period = compliance::open_period(state, namespace, name, spec);
+    let mut found =
+        Found { budget: BudgetUse { slo, open_period, ..BudgetUse::default() }, counts: None };
     let Budget { unknown, spent_ppm, .. } = found.budget.slo.budget;
     if !unknown && spec.parts.is_empty() {
         found.counts = Some(Counts {
             explain: slo::explain(state, namespace, name)?,
-            around: events::of_objective(state, namespace, name),
+            around: events::of_objective(state, namespace, name, causes),
             spending: spending::of_slo(state, namespace, name)?,
             excluded_bad: slo::excluded_counts(state, namespace, name)?.bad,
             now: timestamp(state.now()),

@@ -12,7 +12,7 @@ use probity_core::slo::periods::{self, Report};
 use probity_core::slo::slo_name;
 use probity_core::{Key, Record, State, path_key, shown_name};
 use probity_proto::key;
-use probity_proto::v1::{CountUnit, LedgerRecord, PeriodTotals};
+use probity_proto::v1::{CountUnit, LedgerRecord, PeriodTotals, SloSpec};
 
 use super::status;
 use crate::fleet::as_of::as_of;
@@ -119,6 +119,22 @@ impl Read {
         });
         periods.collect()
     }
+}
+
+/// The result of the period that has not ended yet.
+pub(super) fn open_period(
+    state: &State,
+    namespace: &str,
+    name: &str,
+    spec: &SloSpec,
+) -> Option<PeriodResult> {
+    let report = periods::report(state, namespace, name).pop()?;
+    if report.end_us <= state.now() {
+        return None;
+    }
+    let zone = status::zone_of_ledger(state, namespace, name);
+    let period = status::period_in(&zone, report.start_us, report.end_us);
+    Some(PeriodResult { period, ..result(&report, !spec.parts.is_empty(), state.now()) })
 }
 
 /// Only a composite covers a time without any count.

@@ -4,14 +4,14 @@
 //! an SLO with many objectives does not hold up the replica's thread.
 
 mod budget;
+mod causes;
 pub mod compliance;
-pub mod events;
+pub(crate) mod events;
 mod freshness;
 pub mod spending;
 pub mod status;
 pub(crate) mod verify;
 
-use std::convert::identity;
 use std::time::Duration;
 
 use probity_api::{self as wire, AsOf, Page, Sensitivity};
@@ -24,6 +24,7 @@ use crate::read::error::ViewError;
 use crate::read::incremental::StateReader;
 use crate::read::page::{Content, to_json};
 use crate::read::routes::SloReport;
+use crate::read::scope::Scope;
 use verify::source::MetricSources;
 
 /// How long a verification reads sources. An HTTP request ends after 10 s.
@@ -32,6 +33,7 @@ const VERIFY_FOR: Duration = Duration::from_secs(8);
 /// Reads a report about an SLO, or about one objective. The caller checks the access rights.
 pub(crate) async fn report(
     node: &impl StateReader,
+    scope: &Scope,
     sources: Option<&dyn MetricSources>,
     report: SloReport,
     namespace: String,
@@ -54,8 +56,8 @@ pub(crate) async fn report(
         return Ok(Err(missing));
     }
     let json = match report {
-        SloReport::Budget => each(node, &namespace, &names, budget::read, budget::divide).await?,
-        SloReport::Sensitivity => each(node, &namespace, &names, sensitivity, identity).await?,
+        SloReport::Budget => budgets(node, scope, &namespace, &names).await?,
+        SloReport::Sensitivity => sensitivities(node, &namespace, &names).await?,
         SloReport::Verification => {
             let (mut items, deadline) = (Vec::new(), Instant::now() + VERIFY_FOR);
             for name in &names {
@@ -70,33 +72,51 @@ pub(crate) async fn report(
     Ok(Ok((Content::Json(json), as_of)))
 }
 
-/// Reads one item for each objective in `names`, and returns their list as JSON. `finish` does the
-/// work that needs no state.
-async fn each<T: Send + 'static, S: serde::Serialize + 'static>(
+/// Reads the budget of each objective in `names`, and returns their list as JSON.
+async fn budgets(
     node: &impl StateReader,
+    scope: &Scope,
     namespace: &str,
     names: &[String],
-    read: fn(&State, &str, &str, i64) -> Option<T>,
-    finish: fn(T) -> S,
 ) -> Result<String, ProposeError> {
     let mut all = Vec::new();
     for name in names {
         let (namespace, name) = (namespace.to_owned(), name.clone());
+        let causes = causes::read(node, scope.clone(), namespace.clone(), name.clone()).await?;
         let look = move |state: &State, live: &Live<'_>| {
-            read(state, &namespace, &name, live.now_us).map(|found| (namespace, name, found))
+            let found = budget::read(state, &namespace, &name, causes, live.now_us)?;
+            Some((namespace, name, found))
         };
         all.extend(node.read_state("api::slos::report", look).await?);
     }
     node.run_blocking(move || {
-        let items =
-            all.into_iter().map(|(of, name, found)| status::object(&of, &name, finish(found)));
+        let items = all
+            .into_iter()
+            .map(|(of, name, found)| status::object(&of, &name, budget::divide(found)));
         to_json(&Page { items: items.collect(), next: None })
     })
     .await
 }
 
+/// Like [`budgets`], for the sensitivity.
+async fn sensitivities(
+    node: &impl StateReader,
+    namespace: &str,
+    names: &[String],
+) -> Result<String, ProposeError> {
+    let mut items = Vec::new();
+    for name in names {
+        let (namespace, name) = (namespace.to_owned(), name.clone());
+        let look = move |state: &State, _: &Live<'_>| {
+            Some(status::object(&namespace, &name, sensitivity(state, &namespace, &name)?))
+        };
+        items.extend(node.read_state("api::slos::report", look).await?);
+    }
+    node.run_blocking(move || to_json(&Page { items, next: None })).await
+}
+
 /// A composite has no item of its own. Its rules are applied to each of its objectives.
-fn sensitivity(state: &State, namespace: &str, name: &str, _: i64) -> Option<Sensitivity> {
+fn sensitivity(state: &State, namespace: &str, name: &str) -> Option<Sensitivity> {
     let own = status::of(state, namespace, name).filter(|s| s.unit != wire::SloUnit::Composite)?;
     let composite = status::composite_of(state, namespace, name);
     let composite = composite.and_then(|(r, _)| status::of(state, namespace, &r.name));

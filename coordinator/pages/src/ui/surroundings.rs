@@ -28,6 +28,8 @@ pub struct Event {
     pub from: Timestamp,
     /// When it ended. `None` while it lasts.
     pub to: Option<Timestamp>,
+    /// For a game day: when it ended. After `to`, it still waits for the recovery.
+    pub ended_at: Option<Timestamp>,
     /// The incidents that the event stands for. A game day stands for those that it caused.
     pub incidents: Vec<u64>,
     /// For an incident: its outage, with the number of bad runs of this probe alone.

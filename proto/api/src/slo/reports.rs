@@ -22,6 +22,9 @@ pub struct BudgetUse {
     pub parts: Vec<BudgetPart>,
     /// The failures that planned work excludes from the budget. Their `spentPpm` is 0.
     pub excluded: Vec<BudgetPart>,
+    /// The period that has not ended yet. Beside a rolling window, it has a budget of its own.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub open_period: Option<PeriodResult>,
 }
 
 /// One cause of failures.
