@@ -53,6 +53,8 @@ pub(crate) enum Status {
     Resolved,
     /// The subject has failed at some time.
     Failed,
+    /// The subject has had good runs between bad ones.
+    HadErrors,
     NoData,
 }
 
@@ -100,6 +102,10 @@ pub(crate) enum Claim {
     FailsFrom(Set),
     FailedFrom(Set),
     WorksFrom(Set),
+    /// These zones were failing when their results stopped.
+    LostFrom(Set),
+    /// The claim holds for the slow runs, and not for the failed ones.
+    OfSlowRuns(Box<Claim>),
     TargetsDown {
         down: usize,
         all: usize,
@@ -112,6 +118,10 @@ pub(crate) enum Claim {
     ProbesUp(usize),
     ProbesWithOutage(usize),
     Downtime(Between),
+    /// The length of the longest outage of a report.
+    Longest(Between),
+    /// The time of failures that began in a maintenance window.
+    Maintenance(Between),
     /// In parts per million.
     Uptime(Between),
     /// A report lists all outages, which are these.
@@ -138,9 +148,14 @@ pub(crate) struct Statement {
     pub(crate) quote: String,
 }
 
-impl Statement {
-    pub(crate) fn kinds(&self) -> Vec<Kind> {
-        let mut kinds = match &self.claim {
+impl Claim {
+    pub(crate) fn of_slow_runs(self) -> Claim {
+        Claim::OfSlowRuns(Box::new(self))
+    }
+
+    fn kinds(&self) -> Vec<Kind> {
+        match self {
+            Claim::OfSlowRuns(claim) => claim.kinds(),
             Claim::Is(_) => vec![Kind::Status],
             Claim::Outage(Outage { start, length, .. }) => {
                 [start.map(|_| Kind::Start), length.map(|_| Kind::Length)]
@@ -151,15 +166,28 @@ impl Statement {
             Claim::FailingSince(_) | Claim::UpSince(_) | Claim::NoFailureSince(_) => {
                 vec![Kind::Start]
             }
-            Claim::FailingFor(_) | Claim::Downtime(_) | Claim::Uptime(_) => vec![Kind::Length],
+            Claim::FailingFor(_)
+            | Claim::Downtime(_)
+            | Claim::Longest(_)
+            | Claim::Maintenance(_)
+            | Claim::Uptime(_) => vec![Kind::Length],
             Claim::Runs { .. }
             | Claim::Strip { .. }
             | Claim::ProbesUp(_)
             | Claim::ProbesWithOutage(_) => vec![Kind::Count],
-            Claim::FailsFrom(_) | Claim::FailedFrom(_) | Claim::WorksFrom(_) => vec![Kind::Zone],
+            Claim::FailsFrom(_)
+            | Claim::FailedFrom(_)
+            | Claim::WorksFrom(_)
+            | Claim::LostFrom(_) => vec![Kind::Zone],
             Claim::TargetsDown { .. } => vec![Kind::Target],
             Claim::Banner { .. } | Claim::Lists(_) => vec![Kind::Completeness],
-        };
+        }
+    }
+}
+
+impl Statement {
+    pub(crate) fn kinds(&self) -> Vec<Kind> {
+        let mut kinds = self.claim.kinds();
         if self.subject.targets != ALL {
             kinds.push(Kind::Target);
         }

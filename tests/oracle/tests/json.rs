@@ -95,6 +95,7 @@ impl Reader<'_> {
         let zones = |field: &str| Some(named(&health[field], &ZONES)).filter(|zones| *zones != 0);
         let failing = zones("failingZones").map(Claim::FailsFrom);
         let working = zones("workingZones").map(Claim::WorksFrom);
+        let lost = zones("unknownZones").filter(|_| health["state"] == "no data");
         // The time can be that of an SLO's alert, which is about all targets.
         let is_degraded = health["state"] == "degraded";
         self.add(
@@ -102,7 +103,7 @@ impl Reader<'_> {
             ("health", health),
             since,
         );
-        for claim in [said.map(Claim::Is), failing, working] {
+        for claim in [said.map(Claim::Is), failing, working, lost.map(Claim::LostFrom)] {
             self.add(subject, ("health", health), claim);
         }
         // The outage of a verdict begins when enough zones fail. That of an alert can be an SLO's.
@@ -135,6 +136,16 @@ impl Reader<'_> {
         }
         let outage = Outage { start: Some(start), end, length, has_pauses, listed: None };
         self.add(subject, ("outage", fields), Some(Claim::Outage(outage)));
+        let (failed, slow) = (Claim::Is(Status::Failed), Claim::Is(Status::Failed).of_slow_runs());
+        let kinds = match fields["kind"].as_str() {
+            Some("errors") => vec![Claim::Is(Status::HadErrors)],
+            Some("slow") => vec![slow],
+            Some("failed and slow") => vec![failed, slow],
+            _ => vec![failed],
+        };
+        for claim in kinds {
+            self.add(subject, ("outage", fields), Some(claim));
+        }
         let count = |field: &str| fields[field].as_u64().map(|count| count as usize);
         let (end, good) = (time(&fields["lastBadAt"]), count("goodRuns"));
         // 0 stands for "not counted".
@@ -151,6 +162,8 @@ impl Reader<'_> {
         let name = &probe["metadata"]["name"];
         let (subject, down) = (self.subject(&[name]), &probe["downSeconds"]);
         self.add(subject, ("downSeconds", down), length(down).map(Claim::Downtime));
+        let planned = &probe["maintenanceSeconds"];
+        self.add(subject, ("maintenanceSeconds", planned), length(planned).map(Claim::Maintenance));
         self.read_share(subject, &probe["uptime"]);
         for entry in items(&probe["outages"]) {
             self.read_entry(self.subject(&[name, &entry["target"]]), entry);

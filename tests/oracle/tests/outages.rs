@@ -97,7 +97,8 @@ impl<'a> Outages<'a> {
         starts.retain(|at_us| self.is_near(outage.start, Between::exactly(*at_us)));
         // With "at least", the stated end is only that of the results.
         let is_open = outage.length.is_some_and(|length| length.1 == DAY_US);
-        ends.retain(|end| is_open || self.is_near(outage.end, *end));
+        let failed_then = all().any(|s| self.is_near(outage.end, Between(s.first_us, s.until_us)));
+        ends.retain(|end| if is_open { failed_then } else { self.is_near(outage.end, *end) });
         if starts.is_empty() {
             return Some("no outage began then");
         } else if ends.is_empty() {
@@ -240,11 +241,29 @@ impl<'a> Outages<'a> {
         (!(least..=most).contains(&count)).then_some("another number of probes has had an outage")
     }
 
+    /// The time without results, which a report leaves out. The first run after a restart can be an
+    /// interval away.
+    fn unwatched_us(&self) -> i64 {
+        let stopped_us = self.truth.stopped_us();
+        if stopped_us == 0 { 0 } else { stopped_us + self.slack_us }
+    }
+
+    /// The longest outage has the length of a real one, however few zones have failed in it.
+    pub(crate) fn refute_longest(&self, stated: Between) -> Option<&'static str> {
+        let length = Between(stated.0, stated.1 + self.unwatched_us());
+        let is_split = self.resumed_silences().next().is_some();
+        let is_longer = |streak: &Streak| {
+            !is_split && streak.last_us - streak.first_us > length.1 + 2 * self.slack_us
+        };
+        if self.solid.iter().any(|(_, streak)| is_longer(streak)) {
+            return Some("another outage was longer");
+        }
+        self.refute(&Outage { length: Some(length), ..Outage::default() })
+    }
+
     /// The time of failures, in proportion to the zones and targets that they have affected.
     fn downtime(&self) -> Between {
-        // The first run after a restart can be an interval away.
-        let stopped_us = self.truth.stopped_us();
-        let stopped_us = if stopped_us == 0 { 0 } else { stopped_us + self.slack_us };
+        let stopped_us = self.unwatched_us();
         let sure = self
             .solid
             .iter()

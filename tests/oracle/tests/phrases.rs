@@ -17,6 +17,12 @@ pub(crate) enum Meaning {
     /// A status of the whole probe, even if the phrase names a target.
     ProbeIs(Status),
     AllAre(Status),
+    /// A past status of any target or probe of the incident.
+    Had(Status),
+    /// The errors were scattered. The rate itself is not verified.
+    ErrorRate,
+    IsSlow,
+    WasSlow,
     Start,
     End,
     Length,
@@ -28,9 +34,11 @@ pub(crate) enum Meaning {
     FailingFor,
     UpSince,
     NoFailureSince,
+    NoSlowRunSince,
     /// The number of bad runs, which may be followed by that of all runs.
     Runs,
     RunsSince,
+    SlowRuns,
     OnlyBadRuns,
     /// The zones fail if the last status of the line is in the present tense.
     FromZones,
@@ -38,15 +46,21 @@ pub(crate) enum Meaning {
     FailsFromAll,
     FailedFrom,
     WorksFrom,
+    LostFrom,
     TargetsDown,
     ProbesUp,
     ProbesWithOutage,
     Downtime,
+    Longest,
+    /// No length stands for none.
+    Maintenance,
     Uptime,
 }
 
 use Meaning::*;
-use Status::{AllDown, Down, Failed, Failing, NoData, Operational, Reachable, Resolved, Up};
+use Status::{
+    AllDown, Down, Failed, Failing, HadErrors, NoData, Operational, Reachable, Resolved, Up,
+};
 
 /// The first phrase that matches at a position counts. `a|b` matches either word, `a?` may be
 /// absent, and `^` is the start of the line.
@@ -61,6 +75,13 @@ pub(crate) const PHRASES: &[(&str, &[Meaning])] = &[
     ("{who} is|are failing|degraded", &[Is(Failing)]),
     ("^ still failing {who}", &[Is(Failing)]),
     ("{who} was|were down|failing", &[Is(Failed)]),
+    ("{who} is|are slow", &[IsSlow]),
+    ("runs are slow", &[IsSlow]),
+    ("errors in {percent} of runs for {length} until {time}", &[ErrorRate, Length, End]),
+    ("errors in {percent} of runs for {length}", &[ErrorRate, Length]),
+    ("errors in {percent} of runs", &[ErrorRate]),
+    ("had errors for {length} until {time}", &[Had(HadErrors), Length, End]),
+    ("had errors for {length}", &[Had(HadErrors), Length]),
     ("{who} is up since {time}", &[UpSince, ProbeIs(Up)]),
     ("{who} is|are up", &[ProbeIs(Up)]),
     ("{who} is|are recovering", &[Is(Up), Is(Failed)]),
@@ -90,18 +111,23 @@ pub(crate) const PHRASES: &[(&str, &[Meaning])] = &[
     ("failing since {time}", &[FailingSince]),
     ("the first for {length}", &[FailingFor]),
     ("no failure since {time}", &[NoFailureSince]),
+    ("no slow run since {time}", &[NoSlowRunSince]),
     ("good since {time}", &[NoFailureSince]),
     ("{who} recovered at {time}", &[Is(Up), NoFailureSince]),
     ("problem of {length} until {time}", &[Length, End]),
     ("problem of {length}", &[Length]),
     ("failed|failing for {length} until {time}", &[Length, End]),
     ("failed|failing for {length}", &[Length]),
-    ("of|failed runs for {length} until {time}", &[Length, End]),
-    ("of|failed runs for {length}", &[Length]),
-    ("was|were slow for {length} until {time}", &[Length, End]),
-    ("was|were slow for {length}", &[Length]),
+    ("slow and failed runs for {length} until {time}", &[WasSlow, Had(Failed), Length, End]),
+    ("slow and failed runs for {length}", &[WasSlow, Had(Failed), Length]),
+    ("was|were slow for {length} until {time}", &[WasSlow, Length, End]),
+    ("was|were slow for {length}", &[WasSlow, Length]),
+    ("{who} was|were slow for {length} until {time}", &[WasSlow, Length, End]),
+    ("{who} was|were slow for {length}", &[WasSlow, Length]),
+    ("{who} was|were slow", &[WasSlow]),
     ("has lasted {length}", &[Length]),
-    ("^ {time} the first run was? failed|slow", &[Start]),
+    ("^ {time} the first run failed", &[Start]),
+    ("^ {time} the first run was slow", &[WasSlow, Start]),
     ("^ outage from|since {time} {length}", &[Start, Length]),
     ("^ outage? {time} to {time} {length}", &[Start, End, Length]),
     ("^ outage? {time} to at least {time}", &[Start]),
@@ -118,6 +144,8 @@ pub(crate) const PHRASES: &[(&str, &[Meaning])] = &[
     ("{number} of {number} runs have? failed", &[Runs]),
     ("{number} run|runs has|have failed so far", &[Runs]),
     ("{number} run|runs failed", &[Runs]),
+    ("{number} of {number} runs was|were slow", &[SlowRuns]),
+    ("{number} run|runs? was|were slow", &[SlowRuns]),
     ("each run fails {number} so far", &[OnlyBadRuns]),
     ("bad runs in a row {number}", &[OnlyBadRuns]),
     ("{number} of {number} targets of {who} is|are down", &[TargetsDown]),
@@ -126,6 +154,8 @@ pub(crate) const PHRASES: &[(&str, &[Meaning])] = &[
     // Zones.
     ("good runs from {zones}", &[]),
     ("also affected? {who}", &[]),
+    ("it was failing then in {zones}", &[LostFrom]),
+    ("no results of {zones} where it was failing", &[LostFrom]),
     ("{who} from {zones}", &[FromZones]),
     ("it works from {zones}", &[WorksFrom]),
     ("runs|still fail|fails from {zones}", &[FailsFrom]),
@@ -153,6 +183,8 @@ pub(crate) const PHRASES_OF_REPORTS: &[(&str, &[Meaning])] = &[
     ("{percent} uptime", &[Uptime]),
     ("uptime {percent} down {length}", &[Uptime, Downtime]),
     ("uptime {percent}", &[Uptime]),
+    ("longest {length}", &[Longest]),
+    ("maintenance {length}? note", &[Maintenance]),
     (
         "from {time} until {time} down {length} note failed in part may",
         &[Start, End, MayBeLonger, Listed(Extent::Partial)],

@@ -5,7 +5,7 @@
 
 use probity_proto::times::DAY_US;
 
-use crate::claims::Status::{AllDown, Down, Failing, Resolved};
+use crate::claims::Status::{AllDown, Down, Failed, Failing, HadErrors, Resolved};
 use crate::claims::{Between, Claim, Outage, Statement, Subject};
 use crate::history::{ALL, History};
 use crate::phrases::Meaning::{self, *};
@@ -98,7 +98,15 @@ pub(crate) fn read(document: &Document, history: &History) -> Vec<Statement> {
 }
 
 fn names_several_probes(tokens: &[Token]) -> bool {
-    tokens.iter().any(|token| SEVERAL_PROBES.iter().any(|word| token.is(word)))
+    let is_plural = |token: &Token| SEVERAL_PROBES.iter().any(|word| token.is(word));
+    (0..tokens.len()).any(|at| match &tokens[at..] {
+        // "includes 2 more targets" stays within one probe, unless "and" adds another.
+        [_, Token::Number(_), _, noun, rest @ ..] if noun.is("target") || noun.is("targets") => {
+            is_plural(&tokens[at])
+                && (!tokens[at].is("includes") || rest.first().is_some_and(|next| next.is("and")))
+        }
+        _ => is_plural(&tokens[at]),
+    })
 }
 
 /// The statement that a report has no other entries than those among `found`.
@@ -143,7 +151,6 @@ impl Reader<'_> {
         subjects: &[Subject],
         (line, tokens): (&str, &[Token]),
     ) {
-        let mut subjects = subjects.to_vec();
         let claim = match meaning {
             Start | End | Length | MayBeLonger | Pauses | Listed(_) => {
                 let Some(subject) = subjects.first() else { return };
@@ -154,55 +161,56 @@ impl Reader<'_> {
                 self.is_present = matches!(status, AllDown | Down | Failing);
                 Claim::Is(status)
             }
-            ProbeIs(status) => {
-                subjects = subjects.into_iter().map(Subject::all_targets).collect();
-                Claim::Is(status)
+            ProbeIs(status) | AllAre(status) | Had(status) => Claim::Is(status),
+            ProbesUp => Claim::ProbesUp(values.number()),
+            ProbesWithOutage => Claim::ProbesWithOutage(values.number()),
+            ErrorRate => {
+                values.range();
+                Claim::Is(HadErrors)
             }
-            AllAre(status) => {
-                subjects = vec![Subject::EVERYTHING];
-                Claim::Is(status)
-            }
-            ProbesUp | ProbesWithOutage => {
-                subjects = vec![Subject::EVERYTHING];
-                let is_up = matches!(meaning, ProbesUp);
-                (if is_up { Claim::ProbesUp } else { Claim::ProbesWithOutage })(values.number())
-            }
-            Runs | RunsSince | OnlyBadRuns => {
-                subjects = subjects.iter().map(|subject| self.widen(*subject, tokens)).collect();
+            IsSlow => Claim::Is(Failing).of_slow_runs(),
+            WasSlow => Claim::Is(Failed).of_slow_runs(),
+            Runs | RunsSince | SlowRuns | OnlyBadRuns => {
                 let Some(claim) = self.count(meaning, values) else { return };
                 claim
-            }
-            FailingSince if self.has_several_probes => {
-                subjects = vec![Subject::EVERYTHING];
-                Claim::FailingSince(values.range())
             }
             FailingSince => Claim::FailingSince(values.range()),
             FailingFor => Claim::FailingFor(values.range()),
             UpSince => Claim::UpSince(values.range()),
             NoFailureSince => Claim::NoFailureSince(values.range()),
+            NoSlowRunSince => Claim::NoFailureSince(values.range()).of_slow_runs(),
             FromZones if self.is_present => Claim::FailsFrom(values.zones),
             FailsFrom => Claim::FailsFrom(values.zones),
             FailsFromAll if self.is_present => Claim::FailsFrom(ALL),
             FailsFromAll => Claim::FailedFrom(ALL),
-            FromZones => {
-                // In a list, the zones belong to the last name.
-                subjects = Vec::from_iter(subjects.pop());
-                Claim::FailedFrom(values.zones)
-            }
-            FailedFrom => {
-                subjects = subjects.iter().map(|subject| self.widen(*subject, tokens)).collect();
-                Claim::FailedFrom(values.zones)
-            }
+            FromZones => Claim::FailedFrom(values.zones),
+            FailedFrom => Claim::FailedFrom(values.zones),
             WorksFrom => Claim::WorksFrom(values.zones),
-            TargetsDown => {
-                subjects = subjects.into_iter().map(Subject::all_targets).collect();
-                Claim::TargetsDown { down: values.number(), all: values.number() }
+            LostFrom => Claim::LostFrom(values.zones),
+            TargetsDown => Claim::TargetsDown { down: values.number(), all: values.number() },
+            Longest => Claim::Longest(values.range()),
+            Maintenance => {
+                Claim::Maintenance(values.ranges.pop_front().unwrap_or(Between::exactly(0)))
             }
             Downtime => Claim::Downtime(values.range()),
             Uptime => Claim::Uptime(values.range()),
         };
-        for subject in subjects {
+        for subject in self.meant(meaning, subjects, tokens) {
             self.found.push(Statement { subject, claim: claim.clone(), quote: line.to_owned() });
+        }
+    }
+
+    /// The subjects of a claim, given those that its line has named.
+    fn meant(&self, meaning: Meaning, named: &[Subject], tokens: &[Token]) -> Vec<Subject> {
+        match meaning {
+            AllAre(_) | ProbesUp | ProbesWithOutage => vec![Subject::EVERYTHING],
+            FailingSince if self.has_several_probes => vec![Subject::EVERYTHING],
+            ProbeIs(_) | TargetsDown => named.iter().copied().map(Subject::all_targets).collect(),
+            Had(_) | ErrorRate | WasSlow | Runs | RunsSince | SlowRuns | OnlyBadRuns
+            | FailedFrom => named.iter().map(|subject| self.widen(*subject, tokens)).collect(),
+            // In a list, the zones belong to the last name.
+            FromZones if !self.is_present => Vec::from_iter(named.last().copied()),
+            _ => named.to_vec(),
         }
     }
 
@@ -227,7 +235,8 @@ impl Reader<'_> {
             if matches!(meaning, OnlyBadRuns) { Some(bad) } else { values.numbers.pop_front() };
         let good = all.map(|all| all - bad);
         let (start, end) = values.ranges.pop_front().map_or(self.period, |at| (Some(at), None));
-        Some(Claim::Runs { start: start?, end, bad, good })
+        let claim = Claim::Runs { start: start?, end, bad, good };
+        Some(if matches!(meaning, SlowRuns) { claim.of_slow_runs() } else { claim })
     }
 
     fn add_to_outage(

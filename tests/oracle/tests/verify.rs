@@ -40,6 +40,13 @@ pub(crate) fn refute(truth: &Truth<'_>, statement: &Statement) -> Option<&'stati
         Claim::WorksFrom(zones) => {
             unless(view.in_each(*zones, |lane| !view.surely_fails(lane)), "a named zone fails")
         }
+        Claim::LostFrom(zones) => {
+            let is_lost = |lane: &Lane<'_>| {
+                view.was_lost_failing(lane) || view.is_unsettled() && view.may_fail(lane)
+            };
+            unless(view.in_each(*zones, is_lost), "a named zone reports, or was not failing")
+        }
+        Claim::OfSlowRuns(_) => Some("no run was slow"),
         Claim::TargetsDown { down, all } => view.refute_targets(*down, *all),
         Claim::Banner { named, more } => {
             let unnamed = view.probes_down().into_iter().filter(|probe| !has(*named, *probe));
@@ -52,6 +59,8 @@ pub(crate) fn refute(truth: &Truth<'_>, statement: &Statement) -> Option<&'stati
         }
         Claim::ProbesWithOutage(count) => outages.refute_probe_count(*count),
         Claim::Downtime(length) => outages.refute_downtime(*length),
+        Claim::Longest(length) => outages.refute_longest(*length),
+        Claim::Maintenance(length) => unless(length.0 <= 0, "there was no maintenance"),
         Claim::Uptime(ppm) => outages.refute_uptime(*ppm),
         Claim::Lists(entries) => {
             unless(outages.are_listed(entries), "an outage that has paged is missing")
@@ -92,6 +101,20 @@ impl View<'_> {
         let has_gap =
             runs.windows(2).any(|two| two[1].at_us - two[0].at_us >= 2 * lane.interval_us);
         !lane.is_removed && is_fresh && !has_gap && runs.len() > 2 && runs.iter().all(|r| r.is_bad)
+    }
+
+    /// Whether the runs have stopped before two good ones had ended a failure. The stop can have
+    /// cut off the report of one more.
+    fn was_lost_failing(&self, lane: &Lane<'_>) -> bool {
+        let has_stopped = lane.latest(self.truth.now_us, 0).is_empty();
+        !lane.is_removed && has_stopped && lane.runs.iter().rev().take(3).any(|run| run.is_bad)
+    }
+
+    fn has_good_run_between_bad_ones(&self) -> bool {
+        let all = || self.lanes.iter().flat_map(|lane| lane.runs);
+        let bad = || all().filter(|run| run.is_bad).map(|run| run.at_us);
+        let Some((first_us, last_us)) = bad().min().zip(bad().max()) else { return false };
+        all().any(|run| !run.is_bad && (first_us..=last_us).contains(&run.at_us))
     }
 
     fn in_each(&self, zones: Set, is_true: impl Fn(&Lane<'_>) -> bool) -> bool {
@@ -157,7 +180,11 @@ impl View<'_> {
             Status::Failed => {
                 (self.lanes.iter().flat_map(|lane| lane.runs).any(|r| r.is_bad), "it never failed")
             }
-            Status::NoData => (self.is_unsettled(), "all runs were reported"),
+            Status::HadErrors => (self.has_good_run_between_bad_ones(), "no errors were scattered"),
+            Status::NoData => (
+                self.is_unsettled() || self.current().any(|lane| self.was_lost_failing(lane)),
+                "all runs were reported",
+            ),
         };
         (!is_true).then_some(why)
     }
