@@ -32,7 +32,7 @@ pub(crate) fn is_deleted(state: &State, probe: &ResourceKey) -> bool {
 }
 
 /// Remembers a deleted probe. Call this before its checks are removed.
-pub(crate) fn on_deleted(state: &mut State, old: &Resource) {
+pub(crate) fn on_deleted(state: &mut State, old: &Resource, display_name_json: &str) {
     if old.kind != ResourceKind::Probe || !state.follows(Rule::Identities) {
         return;
     }
@@ -44,6 +44,8 @@ pub(crate) fn on_deleted(state: &mut State, old: &Resource) {
         identity.created_at_us = old.created_at_us;
     }
     identity.targets = checks::records_of_probe(state, namespace, name).count() as u32;
+    identity.labels.clone_from(&old.labels);
+    display_name_json.clone_into(&mut identity.display_name_json);
     identity.deleted_at_us = state.now();
     identity.changed_at_us = state.now();
     state.identities.put(identity);
@@ -55,6 +57,8 @@ pub(crate) fn on_created(state: &mut State, new: &Resource) {
         && let Some(identity) = state.identities.get_mut(&path_key([&new.namespace, &new.name]))
     {
         identity.deleted_at_us = 0;
+        identity.labels.clear();
+        identity.display_name_json.clear();
     }
 }
 

@@ -53,6 +53,15 @@ pub(crate) fn difference(old: &str, new: &str) -> (String, String) {
     (unless_missing(old, before), unless_missing(new, after))
 }
 
+/// The value of `metadata.displayName` in a document, as JSON.
+pub(crate) fn display_name(document: &str) -> Option<&str> {
+    field(field(document, "metadata")?, "displayName")
+}
+
+fn field<'t>(object: &'t str, wanted: &str) -> Option<&'t str> {
+    fields(object)?.iter().find(|(name, _)| *name == wanted).map(|(_, value)| *value)
+}
+
 fn or_empty(document: &str) -> &str {
     if document.is_empty() { "{}" } else { document }
 }

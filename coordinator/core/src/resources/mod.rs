@@ -108,7 +108,8 @@ fn delete(
     for key in &op.delete {
         let Some(old) = state.remove_resource(&renames::table_key(key)) else { continue };
         note_probe(&old, probes);
-        history::identities::on_deleted(state, &old);
+        let display_name = difference::display_name(&old.document_json).unwrap_or_default();
+        history::identities::on_deleted(state, &old, display_name);
         slo_alerts::on_deleted(state, &old, op.purge);
         windows::on_deleted(state, &old);
         deleted_receivers::on_deleted(state, &old);

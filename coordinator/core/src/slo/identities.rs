@@ -4,14 +4,16 @@
 //! that reports can still show them. The buckets stay for a window and until the last period ends,
 //! in case the SLO is created again. The periods stay for as long as the hourly history.
 
-use probity_proto::key;
+use std::collections::BTreeMap;
+
 use probity_proto::v1::*;
+use probity_proto::{ResourceKind, key};
 
 use super::{ledger, periods};
 use crate::history::Tier;
 use crate::state::renaming::{Renaming, name_aside, shown_name};
-use crate::state::slos::SEPARATOR;
-use crate::state::{Rule, State, shares};
+use crate::state::slos::{self, SEPARATOR};
+use crate::state::{Rule, State, resource_key, shares};
 use crate::table::{Key, Record, path_key};
 
 /// The cluster can have this many ledgers more than resources and objectives. Beyond that, the
@@ -23,19 +25,36 @@ pub(super) fn has_only_periods(ledger: &LedgerRecord) -> bool {
     ledger.expires_at_us != 0 && ledger.series.is_empty()
 }
 
-/// Marks the ledger of an objective as deleted.
-pub(crate) fn retire(state: &mut State, key: &str) {
+/// The labels by which reports select an objective: those of its SLO, and then those of its probe.
+pub fn report_labels(state: &State, slo: &Resource) -> BTreeMap<String, String> {
+    let name = slos::spec_of(slo).map_or("", |spec| spec.probe.as_str());
+    let probe =
+        state.resources.get(&resource_key(ResourceKind::Probe.name(), &slo.namespace, name));
+    let deleted = state.identities.get(&path_key([&slo.namespace, name]));
+    let inherited = probe.map(|probe| &probe.labels).or(deleted.map(|probe| &probe.labels));
+    let mut labels = inherited.cloned().unwrap_or_default();
+    labels.extend(slo.labels.clone());
+    labels
+}
+
+/// Marks the ledger of an objective as deleted. `removed` is its SLO, if that has left the state.
+pub(crate) fn retire(state: &mut State, key: &str, removed: Option<&Resource>) {
     let now = state.now();
     if !state.follows(Rule::Identities) {
         return ledger::update(state, key, |ledger| ledger.deleted_at_us = now);
     }
-    if state.ledgers.get(key).is_none_or(|ledger| ledger.deleted_at_us != 0) {
-        return;
-    }
+    let Some(old) = state.ledgers.get(key).filter(|old| old.deleted_at_us == 0) else { return };
+    let own = slos::find(state, &old.namespace, &old.slo);
+    let display_name = own.map(|(_, spec)| spec.objective.clone()).unwrap_or_default();
+    let whole = slos::find(state, &old.namespace, slos::slo_name(&old.slo));
+    let slo = own.or(whole).map(|(slo, _)| slo).or(removed);
+    let labels = slo.map(|slo| report_labels(state, slo)).unwrap_or_default();
     periods::freeze(state, key);
     ledger::update(state, key, |ledger| {
         let period_end_us = ledger.periods.last().map_or(0, |period| period.end_us);
         ledger.deleted_at_us = now;
+        ledger.labels.clone_from(&labels);
+        ledger.display_name.clone_from(&display_name);
         ledger.expires_at_us = now.saturating_add_unsigned(ledger.window_us).max(period_end_us);
     });
 }
@@ -47,6 +66,8 @@ pub(super) fn revive(state: &mut State, key: &str) {
         return;
     }
     ledger::update(state, key, |ledger| {
+        ledger.labels.clear();
+        ledger.display_name.clear();
         if has_only_periods(ledger) {
             ledger.created_at_us = now;
             ledger.planned_through_us = now;
@@ -73,6 +94,8 @@ pub(crate) fn expire(state: &mut State, key: &str) {
             created_at_us: old.created_at_us,
             deleted_at_us: old.deleted_at_us,
             expires_at_us: old.deleted_at_us.saturating_add(Tier::HOURS.kept_us),
+            labels: old.labels,
+            display_name: old.display_name,
             window_us: old.window_us,
             periods: old.periods,
             calendar: old.calendar,

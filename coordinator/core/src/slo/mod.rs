@@ -41,6 +41,7 @@ pub use burn::{
 };
 pub use explain::{Explain, RuleExplain, explain};
 pub use forecast::budget_gone_at_us;
+pub use identities::report_labels;
 pub use recency::{LATE_US_MAX, READ_DELAY_US, delay_us};
 pub use window_start::{Spent, budget_spent_at_most};
 pub(crate) use window_start::{budget_spent_for_gate, is_budget_unknown_for_gate};

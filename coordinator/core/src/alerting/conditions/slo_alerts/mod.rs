@@ -33,7 +33,7 @@ pub(crate) fn on_changed(state: &mut State, changed: &BTreeSet<(String, String)>
         match find(state, namespace, name).map(|(_, spec)| spec.clone()) {
             Some(spec) => layout::ensure(state, namespace, name, &spec),
             None if purge => ledger::forget(state, &key),
-            None => identities::retire(state, &key),
+            None => identities::retire(state, &key, None),
         }
         rules::drop_orphans(state, namespace, name);
         let groups = groups::restore(state, namespace, name);
@@ -53,7 +53,7 @@ pub(crate) fn on_deleted(state: &mut State, old: &Resource, purge: bool) {
         if purge {
             ledger::forget(state, &key);
         } else if state.follows(Rule::Identities) {
-            identities::retire(state, &key);
+            identities::retire(state, &key, Some(old));
         }
     }
 }
