@@ -166,7 +166,7 @@ pub(crate) enum Command {
     Zones(ZonesArgs),
     /// Show the bad runs and the latency of a probe over time
     History(HistoryArgs),
-    /// Show the uptime and the outages of all probes in a month
+    /// Report the uptime, the SLOs and the longest incidents of a month
     Uptime(UptimeArgs),
     /// Edit a resource and its file in $EDITOR, review it, and apply it
     Edit(EditArgs),

@@ -7,6 +7,7 @@ mod fleet;
 mod gameday;
 pub mod health;
 mod incident;
+mod monthly;
 mod overview;
 mod probe;
 mod read;
@@ -40,12 +41,13 @@ pub use read::owner_texts;
 pub use read::page::PageSize;
 pub use read::routes::{PREFIX, Route};
 pub use read::scope::{Rights, Scope};
+pub use read::selector::parse_selector;
 pub use resources::change_review;
 pub use resources::diff::diff;
 pub use serve::answer::{Answer, slot};
 pub use serve::boxed::{
-    Read, answer, compliance, histories, incident, latest_runs, newest_runs, objects, probe_list,
-    slo_events, status, survey, total, uptime, wall, zone_table,
+    Read, answer, compliance, histories, incident, latest_runs, monthly_report, newest_runs,
+    objects, probe_list, slo_events, status, survey, total, uptime, wall, zone_table,
 };
 #[cfg(any(test, feature = "fixed-state"))]
 pub use serve::fixed_state::FixedState;

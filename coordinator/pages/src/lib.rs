@@ -13,6 +13,7 @@ mod fleet;
 mod gameday;
 mod health;
 mod incident;
+mod monthly;
 mod overview;
 mod probe;
 pub mod public;
@@ -40,6 +41,7 @@ pub use health::downtime::Downtime;
 pub use health::status_badge::parse_status;
 pub use incident::list::incidents;
 pub use incident::page::{Affected, Incident, Link, incident};
+pub use monthly::monthly_report;
 pub use overview::digest::{Digest, digest};
 pub use overview::groups::{FEW_PROBES, Group};
 pub use overview::page::overview;
@@ -61,7 +63,6 @@ pub use ui::shell::{Site, Tone, message, unknown_address};
 pub use ui::surroundings;
 pub use ui::table::contains_words;
 pub use ui::times::Zone;
-pub use uptime::report::uptime_report;
 
 /// The style sheet of all pages.
 pub const STYLE: &str = concat!(

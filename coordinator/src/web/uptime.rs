@@ -31,6 +31,7 @@ pub(super) fn router() -> Router<Shared> {
 struct Form {
     month: String,
     namespace: String,
+    selector: String,
     time_zone: String,
 }
 
@@ -40,8 +41,11 @@ page!(report(reader, Query(mut form) => Query<Form>) {
         let zone = TimeZone::get(&form.time_zone).unwrap_or(TimeZone::UTC);
         form.month = reader.site.as_of.time.to_zoned_datetime(zone).strftime("%Y-%m").to_string();
     }
-    let report = read(&reader.shared, &reader.scope, &form).await?;
-    Ok(probity_pages::uptime_report(&reader.site, &report, &form.namespace))
+    let uptime = read(&reader.shared, &reader.scope, &form).await?;
+    let query = query_of(&form)?;
+    let _slot = api::slot(&reader.scope).await?;
+    let report = api::monthly_report(&reader.shared.node, &reader.scope, query, uptime).await??;
+    Ok(probity_pages::monthly_report(&reader.site, &report, &form.namespace, &form.selector))
 });
 
 fn file(name: &'static str, lines: fn(&UptimeReport) -> Vec<String>) -> MethodRouter<Shared> {
@@ -63,14 +67,19 @@ fn attachment(name: &str, lines: &[String]) -> Response {
     (headers, lines.join("\r\n") + "\r\n").into_response()
 }
 
-/// Reads all pages of the report. Other reads get their turn between two of them.
-async fn read(shared: &Shared, scope: &Scope, form: &Form) -> Result<UptimeReport, Problem> {
-    let mut query = UptimeQuery {
+fn query_of(form: &Form) -> Result<UptimeQuery, Problem> {
+    Ok(UptimeQuery {
         namespace: Some(form.namespace.clone()).filter(|namespace| !namespace.is_empty()),
+        selector: api::parse_selector(&form.selector)?,
         month: (!form.month.is_empty()).then(|| parse_month(&form.month)).transpose()?,
         time_zone: form.time_zone.clone(),
         from: None,
-    };
+    })
+}
+
+/// Reads all pages of the report. Other reads get their turn between two of them.
+async fn read(shared: &Shared, scope: &Scope, form: &Form) -> Result<UptimeReport, Problem> {
+    let mut query = query_of(form)?;
     let mut items = Vec::new();
     for _ in 0..PAGES_MAX {
         let _slot = api::slot(scope).await?;

@@ -3,6 +3,7 @@
 pub(crate) mod add;
 pub(crate) mod history;
 pub(crate) mod history_args;
+mod monthly;
 pub(crate) mod pause;
 pub(crate) mod probe;
 pub(crate) mod probe_args;

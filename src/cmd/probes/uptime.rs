@@ -1,9 +1,10 @@
-//! The command `uptime`: the uptime and the outages of all probes in a month, as a table or as CSV.
+//! The command `uptime`: the report about a month, as tables or as CSV.
 
 use std::process::ExitCode;
 
-use probity_api::{ProbeUptime, UptimeReport, uptime_percent};
+use probity_api::{MonthlyReport, ProbeUptime, UptimeReport, uptime_percent};
 
+use super::monthly;
 use crate::Outcome;
 use crate::args::{Output, UptimeArgs};
 use crate::client::api::{Api, encode, parse, print_answer};
@@ -30,6 +31,9 @@ pub(crate) async fn show(api: &mut Api, args: UptimeArgs, output: Output) -> Out
     if !args.all_namespaces {
         path += &format!("&namespace={}", encode(&api.namespace));
     }
+    if let Some(selector) = &args.selector {
+        path += &format!("&selector={}", encode(selector));
+    }
     let value = api.read(&path).await?;
     if output == Output::Csv {
         let report: UptimeReport = parse(&value)?;
@@ -40,19 +44,26 @@ pub(crate) async fn show(api: &mut Api, args: UptimeArgs, output: Output) -> Out
     Ok(ExitCode::SUCCESS)
 }
 
-fn lines(report: &UptimeReport, args: &UptimeArgs) -> Vec<Line> {
-    let summary = Line::from(report.summary());
-    if report.items.iter().all(|probe| probe.uptime.is_none()) {
-        return vec![summary, "Choose another month with --month YYYY-MM.".into()];
-    }
+fn lines(whole: &MonthlyReport, args: &UptimeArgs) -> Vec<Line> {
+    let report = &whole.uptime;
+    let mut lines = vec![Line::from(report.summary())];
     let first_column = usize::from(!args.all_namespaces);
-    let table = if args.outages {
-        outages(report, first_column)
+    if report.items.iter().all(|probe| probe.uptime.is_none()) {
+        lines.push("Choose another month with --month YYYY-MM.".into());
     } else {
-        let end = COLUMNS.len() - usize::from(!has_display_names(report));
-        Table::of(&COLUMNS[first_column..end], report.worst_first())
-    };
-    [vec![summary, Line::default()], table.lines()].concat()
+        let table = if args.outages {
+            outages(report, first_column)
+        } else {
+            let end = COLUMNS.len() - usize::from(!has_display_names(report));
+            Table::of(&COLUMNS[first_column..end], report.worst_first())
+        };
+        lines.push(Line::default());
+        lines.extend(table.lines());
+    }
+    if !args.outages {
+        lines.extend(monthly::lines(whole, first_column));
+    }
+    lines
 }
 
 fn has_display_names(report: &UptimeReport) -> bool {

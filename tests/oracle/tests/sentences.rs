@@ -123,7 +123,9 @@ impl Reader<'_> {
     fn read_line(&mut self, line: &str) {
         let tokens = split(line, self.history);
         let mut subjects = Vec::from_iter(first_subject(&tokens).or(self.topic));
-        let own = if self.surface.is_report() { PHRASES_OF_REPORTS } else { &[] };
+        // The incidents of the monthly report have the words of the list of incidents.
+        let is_incident = tokens.get(1).is_some_and(|first| first.is("incident"));
+        let own = if self.surface.is_report() && !is_incident { PHRASES_OF_REPORTS } else { &[] };
         let mut rest = tokens.as_slice();
         self.is_present = false;
         while !rest.is_empty() {

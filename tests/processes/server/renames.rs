@@ -21,7 +21,10 @@ fn outage_stays_in_the_reports_after_a_rename_a_move_and_the_deletion() {
     up.write("next", &with_slo("store"));
     std::fs::rename(up.path("next"), up.path("resources/a.yaml")).expect("renamed");
     server.wait_for_line("slo/store-availability renamed");
-    let moved = with_slo("till, namespace: pay, annotations: {probity/formerly: default/store}");
+    let moved = with_slo(
+        "till, namespace: pay, displayName: Till, labels: {team: pay}, \
+         annotations: {probity/formerly: default/store}",
+    );
     up.write("till.yaml", &moved);
     let apply = || succeed(&admin, &["apply", "-f", &up.text("till.yaml")]);
     std::fs::remove_file(up.path("resources/a.yaml")).expect("a file");
@@ -37,4 +40,13 @@ fn outage_stays_in_the_reports_after_a_rename_a_move_and_the_deletion() {
     let periods = succeed(&admin, &["slo", "report", "-A"]);
     let row = periods.lines().find(|row| row.contains("till-availability")).expect("a period");
     assert!(row.contains("missed") && row.contains("deleted"), "{periods}");
+
+    let of_team = |team| [&uptime[..], &["-l", team]].concat();
+    let own = admin.json(&of_team("team=pay")).expect("a report");
+    assert_eq!(own["items"][0]["metadata"]["displayName"], "Till", "{own}");
+    assert_eq!(own["slos"][0]["metadata"]["name"], "till-availability", "{own}");
+    let tables = succeed(&admin, &of_team("team=pay"));
+    assert!(tables.contains("till-availability") && tables.contains("BUDGET SPENT"), "{tables}");
+    let other = admin.json(&of_team("team=search")).expect("a report");
+    assert!(other["items"][0].is_null() && other["slos"].is_null(), "{other}");
 }

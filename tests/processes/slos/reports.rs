@@ -56,6 +56,7 @@ fn outage_is_in_the_budget_the_gate_the_report_and_the_history() {
         report["items"][0]["outageCount"].as_u64() > Some(0)
     });
     assert_says(client, &format!("uptime --month {month}"), 0, "1 probe had an outage");
+    assert_says(client, &format!("uptime --month {month}"), 0, "Longest incidents:");
     assert_says(client, &format!("uptime --month {month} -o csv"), 0, r#""UTC",0."#);
     assert_says(client, &format!("uptime --month {month} --outages -o csv"), 0, r#""door",20"#);
     for (command, code, words) in [

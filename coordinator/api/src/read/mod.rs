@@ -15,3 +15,4 @@ pub(crate) mod problems;
 pub(crate) mod read_slots;
 pub(crate) mod routes;
 pub(crate) mod scope;
+pub(crate) mod selector;

@@ -123,7 +123,9 @@ impl Route {
             Route::Overview => "Get a summary of the probes".to_owned(),
             Route::Zones => "Get how each check stands in each zone".to_owned(),
             Route::History => "Get the history of a probe".to_owned(),
-            Route::Uptime => "List the uptime and the outages of probes in a month".to_owned(),
+            Route::Uptime => {
+                "Get the uptime, the SLOs and the longest incidents of a month".to_owned()
+            }
             Route::Report(SloReport::Budget) => "Get what spent the budget of an SLO".to_owned(),
             Route::Report(SloReport::Sensitivity) => "Get the outages that would page".to_owned(),
             Route::Report(SloReport::Verification) => "Recompute the counts of an SLO".to_owned(),
@@ -141,7 +143,7 @@ impl Route {
             Route::Overview => return schemas.subschema_for::<Answer<Overview>>(),
             Route::Zones => return schemas.subschema_for::<Answer<ZoneTable>>(),
             Route::History => return schemas.subschema_for::<Answer<History>>(),
-            Route::Uptime => return schemas.subschema_for::<Answer<UptimeReport>>(),
+            Route::Uptime => return schemas.subschema_for::<Answer<MonthlyReport>>(),
             Route::Report(SloReport::Budget) => return list::<BudgetUse>(schemas),
             Route::Report(SloReport::Sensitivity) => return list::<Sensitivity>(schemas),
             Route::Report(SloReport::Verification) => return list::<Verification>(schemas),

@@ -19,9 +19,9 @@ use crate::read::item::Item;
 use crate::read::page::{Content, Form, PageSize, to_json};
 use crate::read::read_slots::{ReadSlots, Slot, WAITING_PER_CALLER_MAX};
 use crate::read::scope::Scope;
-use crate::slo;
 use crate::slo::verify::source::MetricSources;
-use crate::uptime::{history, report};
+use crate::uptime::history;
+use crate::{monthly, slo};
 
 /// Maximum number of long API reads, such as lists, that this coordinator runs at once. Further
 /// reads wait. Waiting callers are served in turn.
@@ -118,7 +118,7 @@ async fn read<T: Send + 'static>(
             found.map(|history| (Content::History(Box::new(history.body)), history.as_of))
         }
         ReadRequest::Uptime(query) => {
-            let found = report::read(node, scope, query).await?;
+            let found = monthly::read(node, scope, query).await?;
             found.map(|report| (Content::Json(to_json(&report.body)), report.as_of))
         }
         ReadRequest::Report(report, namespace, name) => {

@@ -126,6 +126,16 @@ pub fn zone_table<'a>(
     Box::pin(zone_table::read(node, scope, query))
 }
 
+/// Adds the SLOs and the incidents to the uptime that `query` has given.
+pub fn monthly_report<'a>(
+    node: &'a Node,
+    scope: &'a Scope,
+    query: UptimeQuery,
+    uptime: wire::UptimeReport,
+) -> Read<'a, Result<wire::MonthlyReport, ViewError>> {
+    Box::pin(crate::monthly::complete(node, scope, query, uptime))
+}
+
 /// Reads one page of the report about a month's uptime.
 pub fn uptime<'a>(
     node: &'a Node,

@@ -241,6 +241,34 @@ fn slo_has_the_archived_incident_of_its_renamed_probe() {
 }
 
 #[test]
+fn monthly_report_has_the_incidents_of_its_labels_and_its_month() {
+    let mut lab = with_incidents();
+    lab.trim();
+    lab.rename("shop/web-7", "shop/store");
+    // Incident 700 is still in the state, and incident 800 is in July.
+    for name in ["store", "web-700", "web-800"] {
+        let [kind, namespace, name] = ["Probe", "shop", name].map(str::to_owned);
+        let labels = [("team".to_owned(), "pay".to_owned())].into();
+        lab.state.resources.put(Resource { kind, namespace, name, labels, ..Resource::default() });
+    }
+
+    let fixed = lab.fixed();
+    for (query, grant, expected) in [
+        ("month=2026-06&selector=team=pay", "viewer:shop", vec![7, 700]),
+        ("month=2026-07&selector=team=pay", "viewer:shop", vec![800]),
+        ("month=2026-06&selector=team=ads", "viewer:shop", vec![]),
+        ("month=2026-06&selector=team=pay", "viewer:search", vec![]),
+    ] {
+        let report = read(&fixed, &format!("uptime?{query}"), grant);
+
+        let incidents = report["incidents"].as_array().into_iter().flatten();
+        let mut listed = Vec::from_iter(incidents.filter_map(|one| one["number"].as_u64()));
+        listed.sort_unstable();
+        assert_eq!(listed, expected, "{query} as {grant}");
+    }
+}
+
+#[test]
 fn list_counts_the_files_that_it_lacks() {
     let mut lab = with_incidents();
     lab.trim();

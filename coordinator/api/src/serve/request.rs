@@ -16,6 +16,7 @@ use crate::read::kind::Kind;
 use crate::read::page::{Form, PageSize};
 use crate::read::routes::{HISTORY_EXPECTED, PREFIX, Route, SloReport, slo_expected};
 use crate::read::scope::Scope;
+use crate::read::selector::{parse_selector, selects};
 use crate::slo::compliance::{Asked, parse_month};
 use crate::uptime::history::{HistoryOf, Period};
 use crate::uptime::report::UptimeQuery;
@@ -52,7 +53,7 @@ pub(crate) struct Query {
 impl Query {
     /// Whether `labels` contain every label of the selector.
     pub(crate) fn selects(&self, labels: &BTreeMap<String, String>) -> bool {
-        self.selector.iter().all(|(k, v)| labels.get(k) == Some(v))
+        selects(&self.selector, labels)
     }
 
     /// Whether the request's `subject` filter matches `subject`. True if the request has no such
@@ -279,7 +280,11 @@ const OF_COMPLIANCE: [Setter<Asked>; 3] = [
     (CONTINUE, |asked, value| set(&mut asked.from, Some(value))),
 ];
 
-const OF_UPTIME: [Setter<UptimeQuery>; 4] = [
+const OF_UPTIME: [Setter<UptimeQuery>; 5] = [
+    (
+        parameter("selector", "string", "Only probes and SLOs with these labels: `a=1,b=2`."),
+        |query, value| set(&mut query.selector, parse_selector(&value)?),
+    ),
     (NAMESPACE, |query, value| set(&mut query.namespace, Some(value))),
     (parameter("month", "string", "Such as `2026-11`. Default: last month."), |query, value| {
         set(&mut query.month, Some(parse_month(&value)?))
@@ -304,11 +309,7 @@ const OF_LISTS: [Setter<Query>; 12] = [
     (
         parameter("selector", "string", "Only resources or probers with these labels: `a=1,b=2`."),
         |query, value| {
-            for label in value.split(',').filter(|l| !l.is_empty()) {
-                let invalid = || format!("{label:?} is not a label (expected key=value)");
-                let (k, v) = label.split_once('=').ok_or_else(|| bad_request(invalid()))?;
-                query.selector.insert(k.to_owned(), v.to_owned());
-            }
+            query.selector.extend(parse_selector(&value)?);
             Ok(())
         },
     ),

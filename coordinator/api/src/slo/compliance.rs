@@ -4,12 +4,13 @@
 use jiff::ToSpan;
 use jiff::civil::Date;
 use probity_api::{
-    Amounts, Answer, Compliance, ComplianceResult, List, Object, PeriodResult, PeriodState, SloUnit,
+    Amounts, Answer, Compliance, ComplianceResult, Labels, List, Object, PeriodResult, PeriodState,
+    SloUnit,
 };
 use probity_coordinator_node::dates;
 use probity_coordinator_node::{Live, ProposeError};
 use probity_core::slo::periods::{self, Report};
-use probity_core::slo::slo_name;
+use probity_core::slo::{self, slo_name};
 use probity_core::{Key, Record, State, path_key, shown_name};
 use probity_proto::key;
 use probity_proto::v1::{CountUnit, LedgerRecord, PeriodTotals, SloSpec};
@@ -20,6 +21,7 @@ use crate::read::convert::text;
 use crate::read::error::{ViewError, bad_request};
 use crate::read::incremental::{IncrementalRead, StateReader, TimeSlice, run};
 use crate::read::scope::Scope;
+use crate::read::selector::selects;
 
 /// A page of the list ends after the SLO that reaches this many periods: about 1 MiB of JSON.
 const PERIODS_MAX: usize = 2_500;
@@ -31,6 +33,8 @@ pub struct Asked {
     pub namespace: Option<String>,
     /// An SLO or an objective in `namespace`. `None`: all.
     pub name: Option<String>,
+    /// Limits a list of all SLOs to those with these labels.
+    pub selector: Labels,
     /// The first day of a month. Only periods that overlap the month are wanted.
     pub month: Option<Date>,
     /// The `continue` value of the previous page.
@@ -86,7 +90,7 @@ impl Read {
         let mut periods = self.results(state, &ledger.namespace, &ledger.slo, is_of_composite);
         periods.retain(|period| period.result != ComplianceResult::NoData);
         let deleted_at = Some(dates::timestamp(ledger.deleted_at_us));
-        let found = Compliance { objective: None, periods, deleted_at };
+        let found = Compliance { objective: text(&ledger.display_name), periods, deleted_at };
         self.push(status::object(&ledger.namespace, shown_name(&ledger.slo), found));
     }
 
@@ -118,6 +122,17 @@ impl Read {
             PeriodResult { period, ..result(&report, is_composite(&report.totals), state.now()) }
         });
         periods.collect()
+    }
+}
+
+/// Whether a present or deleted objective has the labels of a selector.
+pub(crate) fn has_labels(state: &State, ledger: &LedgerRecord, selector: &Labels) -> bool {
+    if selector.is_empty() {
+        return true;
+    }
+    match slo::find(state, &ledger.namespace, &ledger.slo) {
+        Some((objective, _)) => selects(selector, &slo::report_labels(state, objective)),
+        None => selects(selector, &ledger.labels),
     }
 }
 
@@ -166,7 +181,9 @@ impl IncrementalRead for Read {
                 break;
             }
             self.after = ledger.key();
-            if self.scope.may_read(&ledger.namespace) {
+            if self.scope.may_read(&ledger.namespace)
+                && has_labels(state, ledger, &self.asked.selector)
+            {
                 if ledger.deleted_at_us != 0 {
                     self.add_deleted(state, ledger);
                 } else if slo_name(&ledger.slo) == ledger.slo {

@@ -169,8 +169,8 @@ fn count(
     }
 }
 
-/// What failed in a time, as a share of the ledger's buckets. The latest outages of a ledger of runs
-/// can show that nothing failed.
+/// What failed in a time, as a share of the ledger's buckets. The latest outages of a ledger of
+/// runs can show that nothing failed.
 fn estimate(state: &State, namespace: &str, name: &str, time: &Range<i64>) -> u64 {
     let ledger = state.ledgers.get(&path_key([namespace, name]));
     if let Some(LedgerRecord { feed: None, outages, .. }) = ledger

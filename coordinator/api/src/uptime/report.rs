@@ -7,7 +7,7 @@ use std::ops::Range;
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ToSpan};
-use probity_api::{Answer, History, Metadata, ProbeUptime, UptimeReport};
+use probity_api::{Answer, History, Labels, Metadata, ProbeUptime, UptimeReport};
 use probity_coordinator_node::{Live, ProposeError, dates};
 use probity_core::history::{Tier, pruned_until_us};
 use probity_core::{Key, Record, State, checks, path_key, shown_name};
@@ -22,6 +22,7 @@ use crate::read::error::{ViewError, bad_request};
 use crate::read::incremental::{StateReader, fold, fold_kind};
 use crate::read::owner_texts::display_name;
 use crate::read::scope::Scope;
+use crate::read::selector::selects;
 
 /// The hours of this many probes are in memory at once, which takes about 25 MiB with three zones.
 const BATCH_MAX: usize = 50;
@@ -33,6 +34,8 @@ const OUTAGES_LISTED: usize = 20;
 pub struct UptimeQuery {
     /// Limits the report to one namespace.
     pub namespace: Option<String>,
+    /// Limits the report to the probes and SLOs with these labels.
+    pub selector: Labels,
     /// The first day of the month. `None`: the last month that is over.
     pub month: Option<Date>,
     /// The name of a time zone. Empty: UTC.
@@ -76,6 +79,7 @@ impl Entry {
     fn of_deleted(state: &State, deleted: &IdentityRecord) -> Entry {
         Entry {
             checks: CHECKS_MAX.min(deleted.targets as usize),
+            display_name: serde_json::from_str(&deleted.display_name_json).ok(),
             deleted_at: Some(dates::timestamp(deleted.deleted_at_us)),
             ..Entry::new(state, &deleted.namespace, &deleted.probe, deleted.created_at_us)
         }
@@ -205,9 +209,10 @@ async fn choose(
     query: UptimeQuery,
     hours_us: Range<i64>,
 ) -> Result<Chosen, ProposeError> {
-    let UptimeQuery { namespace: wanted, from, .. } = query;
-    let is_wanted = move |namespace: &str, name: &str| {
+    let UptimeQuery { namespace: wanted, selector, from, .. } = query;
+    let is_wanted = move |namespace: &str, name: &str, labels: &Labels| {
         scope.may_read(namespace)
+            && selects(&selector, labels)
             && wanted.as_ref().is_none_or(|wanted| wanted == namespace)
             && from.as_ref().is_none_or(|from| path_key([namespace, name]).as_str() > from.as_str())
     };
@@ -217,14 +222,14 @@ async fn choose(
             && chosen.deleted.len() <= CHECKS_MAX
             && by_date(state, one.created_at_us) < hours_us.end
             && by_date(state, one.deleted_at_us) > hours_us.start
-            && is_deleted_wanted(&one.namespace, &one.probe)
+            && is_deleted_wanted(&one.namespace, &one.probe, &one.labels)
         {
             chosen.deleted.insert(one.key(), Entry::of_deleted(state, one));
         }
     };
     let chosen = fold(node, |state| &state.identities, Chosen::default(), see).await?;
     let see = move |chosen: &mut Chosen, state: &State, _: &Live<'_>, probe: &Resource| {
-        if is_wanted(&probe.namespace, &probe.name) {
+        if is_wanted(&probe.namespace, &probe.name, &probe.labels) {
             chosen.add_present(state, probe);
         }
     };

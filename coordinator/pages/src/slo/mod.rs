@@ -3,6 +3,6 @@
 mod budget;
 pub(crate) mod list;
 pub(crate) mod page;
-mod periods;
+pub(crate) mod periods;
 mod sensitivity;
 mod words;

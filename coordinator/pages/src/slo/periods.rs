@@ -58,6 +58,29 @@ pub fn slo_report(site: &Site, all: &List<Compliance>, month: &str, namespace: &
     document(site, &head, &main)
 }
 
+/// The section about SLOs in the monthly report.
+pub(crate) fn of_month(all: &[Object<Compliance>]) -> Html {
+    let mut rows = Vec::new();
+    for slo in all {
+        rows.extend(slo.status.periods.iter().map(|result| (slo, result)));
+    }
+    rows.sort_by_key(|(_, result)| result.result != ComplianceResult::Missed);
+    html! {
+        section {
+            h2 { "SLOs" small { (compliance_summary(all)) } }
+            (table("SLO", &html! {
+                @for (slo, result) in rows {
+                    (row(&slo.status, result, &html! {
+                        (name_of(slo))
+                        @if let Some(name) = &slo.status.objective { " " small { (text(name)) } }
+                        " " small { (text(&result.period.name)) }
+                    }))
+                }
+            }))
+        }
+    }
+}
+
 fn name_of(objective: &Object<Compliance>) -> Html {
     let slo = &objective.metadata;
     html! {

@@ -2,6 +2,7 @@
 
 use jiff::ToSpan;
 use maud::{Html, html};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use probity_api::{ProbeUptime, UptimeReport, parse_month, uptime_percent};
 
 use crate::ui::shell::{Head, Section, Site, Tone, document, probe_path};
@@ -11,12 +12,21 @@ use crate::ui::words::{duration, text, thousands};
 const PROBES_SHOWN: usize = 2_000;
 const OUTAGES_SHOWN: usize = 1_000;
 
-/// Builds the report. `namespace` is the filter that gave it, and can be empty.
-pub fn uptime_report(site: &Site, report: &UptimeReport, namespace: &str) -> String {
+/// Builds the page, with `sections` between the uptime and the outages.
+pub(crate) fn uptime_report(
+    site: &Site,
+    report: &UptimeReport,
+    namespace: &str,
+    selector: &str,
+    sections: &Html,
+) -> String {
     let title = format!("Uptime in {}", report.month);
     let mut head = Head::new(Section::Overview, Tone::Fine, &title, report.summary());
     let zone = report.time_zone.replace('+', "%2B");
-    let query = |month: &str| format!("?month={month}&namespace={namespace}&timeZone={zone}");
+    let labels = utf8_percent_encode(selector, NON_ALPHANUMERIC).to_string();
+    let query = |month: &str| {
+        format!("?month={month}&namespace={namespace}&timeZone={zone}&selector={labels}")
+    };
     let neighbour = |months: i32| {
         let first = parse_month(&report.month).unwrap_or_default();
         query(&first.saturating_add(months.months()).strftime("%Y-%m").to_string())
@@ -24,6 +34,7 @@ pub fn uptime_report(site: &Site, report: &UptimeReport, namespace: &str) -> Str
     head.is_still = true;
     head.more = html! {
         @if !namespace.is_empty() { "Namespace " (text(namespace)) ". " }
+        @if !selector.is_empty() { "Labels " (text(selector)) ". " }
         "Time zone " (text(&report.time_zone)) ". "
         span.screenonly {
             a href=(neighbour(-1)) { "Month before" } ". "
@@ -44,11 +55,14 @@ pub fn uptime_report(site: &Site, report: &UptimeReport, namespace: &str) -> Str
                 value=(report.month);
             input name="namespace" type="search" aria-label="Namespace" placeholder="Namespace"
                 value=(namespace);
+            input name="selector" type="search" aria-label="Labels"
+                placeholder="Labels, as team=shop" value=(selector);
             input name="timeZone" type="search" aria-label="Time zone" placeholder="Time zone"
                 value=(report.time_zone);
             button.btn { "Show" }
         }
         @if !report.items.is_empty() { (probes(report)) }
+        (sections)
         @if report.outage_count() > 0 { (outages(report)) }
     };
     document(site, &head, &main)

@@ -14,13 +14,14 @@ const COORDINATOR: &str = "lib fuzz start web grpc secret_uses drafts form_secre
 const PROBER: &str = "lib fuzz driver runs config oneshot blackbox copies second_look selfcheck \
     kinds telemetry net run tls secrets connection store error failure";
 /// The subjects of the web pages, the highest first.
-const PAGES: &str =
-    "lib tests overview public incident probe gameday alerting slo uptime fleet health ui";
+const PAGES: &str = "lib tests overview public monthly incident probe gameday alerting slo uptime \
+                     fleet health ui";
 /// The subjects of the read API, the highest first.
-const READS: &str =
-    "lib serve resources overview incident gameday slo probe alerting uptime health fleet read";
+const READS: &str = "lib serve resources overview monthly incident gameday slo probe \
+                     alerting uptime health fleet read";
 /// The subjects of the API's types, the highest first.
-const TYPES: &str = "lib resources fleet incident gameday probe slo alerting uptime health read";
+const TYPES: &str =
+    "lib resources fleet monthly incident gameday probe slo alerting uptime health read";
 /// The subjects of the gRPC handlers, the highest first.
 const HANDLERS: &str =
     "mod form_writes reads probe gameday alerting resources fleet access service";
