@@ -125,7 +125,7 @@ fn locate<T>(state: &State, asked: &Asked, render: Render<T>) -> Location<T> {
 /// it.
 async fn render_archived<T: Send + 'static>(
     node: &impl StateReader,
-    mut archived: State,
+    mut archived: Box<State>,
     asked: Asked,
     render: Render<T>,
 ) -> Result<Option<(T, Box<Notes>)>, ProposeError> {

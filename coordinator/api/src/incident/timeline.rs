@@ -296,7 +296,7 @@ mod tests {
         let parts = incidents::archive::pack(&state, state.episodes.iter());
         let archived = incidents::archive::open(state.meta(), &parts);
 
-        for state in [&state, &archived] {
+        for state in [&state, &*archived] {
             let timeline = of(state, &incidents::all(state)[&1]);
 
             let said = Vec::from_iter(timeline.iter().map(|e| (e.at.as_second(), e.text.as_str())));

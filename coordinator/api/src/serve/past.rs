@@ -146,7 +146,8 @@ impl Selection {
             }
             Past::GameDays => {
                 let states = records.iter().filter_map(|one| gameday::open_archived(meta, one));
-                let item = |state: State| self.game_day(&state, state.game_days.iter().next()?);
+                let item =
+                    |state: Box<State>| self.game_day(&state, state.game_days.iter().next()?);
                 states.filter_map(item).collect()
             }
             Past::Audit => {

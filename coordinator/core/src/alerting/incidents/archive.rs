@@ -125,13 +125,18 @@ fn pack_part(
 }
 
 /// Returns a state that has only these parts of an incident. `meta` gives it the cluster's time.
-pub fn open(meta: &MetaRecord, parts: &[ArchivedRecord]) -> State {
+pub fn open(meta: &MetaRecord, parts: &[ArchivedRecord]) -> Box<State> {
     open_about(meta, parts, None)
 }
 
 /// Like [`open`]. With `names`, the state has only the episodes that have one of them.
-pub fn open_about(meta: &MetaRecord, parts: &[ArchivedRecord], names: Option<&Names>) -> State {
-    let mut state = State::new();
+pub fn open_about(
+    meta: &MetaRecord,
+    parts: &[ArchivedRecord],
+    names: Option<&Names>,
+) -> Box<State> {
+    // A state is large, and its copies on the way to the reader would overflow the stack.
+    let mut state = Box::new(State::new());
     state.meta_mut().clone_from(meta);
     for record in parts {
         let Some(part) = decode::<ArchivedIncident>(record) else { continue };

@@ -77,9 +77,9 @@ fn pack(state: &State, day: &GameDayRecord) -> Option<ArchivedRecord> {
 }
 
 /// Returns a state that has only this archived game day. `meta` gives it the cluster's name.
-pub fn open_archived(meta: &MetaRecord, record: &ArchivedRecord) -> Option<State> {
+pub fn open_archived(meta: &MetaRecord, record: &ArchivedRecord) -> Option<Box<State>> {
     let ArchivedGameDay { day, faults, lanes } = decode(record)?;
-    let mut state = State::new();
+    let mut state = Box::new(State::new());
     state.meta_mut().clone_from(meta);
     state.game_days.put(day?);
     for fault in faults {
