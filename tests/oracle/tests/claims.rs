@@ -41,8 +41,12 @@ pub(crate) enum Status {
     /// Each target fails in each zone.
     AllDown,
     Down,
+    /// The verdict is "down". Unlike a status, it keeps the vote of a silent zone.
+    VotedDown,
     /// Some requests fail.
     Failing,
+    /// Some requests fail or are slow.
+    Degraded,
     /// No zone fails in which the target has ever worked.
     Up,
     /// Like `Up`, but one prober can fail among others of its zone.
@@ -53,9 +57,16 @@ pub(crate) enum Status {
     Resolved,
     /// The subject has failed at some time.
     Failed,
+    /// The subject has failed or was slow at some time.
+    WasDegraded,
     /// The subject has had good runs between bad ones.
     HadErrors,
     NoData,
+    Paused,
+    /// A maintenance window is active.
+    InWindow,
+    /// On the public page: the probe is paused, or a window explains its failure.
+    UnderMaintenance,
 }
 
 /// How much of the subject a listed outage has affected.
@@ -138,6 +149,10 @@ pub(crate) enum Kind {
     Zone,
     Target,
     Completeness,
+    Slowness,
+    Absence,
+    Pause,
+    Maintenance,
 }
 
 #[derive(Debug, Clone)]
@@ -155,7 +170,10 @@ impl Claim {
 
     fn kinds(&self) -> Vec<Kind> {
         match self {
-            Claim::OfSlowRuns(claim) => claim.kinds(),
+            Claim::OfSlowRuns(claim) => [claim.kinds(), vec![Kind::Slowness]].concat(),
+            Claim::Is(Status::NoData) => vec![Kind::Status, Kind::Absence],
+            Claim::Is(Status::Paused) => vec![Kind::Status, Kind::Pause],
+            Claim::Maintenance(length) if length.0 > 0 => vec![Kind::Length, Kind::Maintenance],
             Claim::Is(_) => vec![Kind::Status],
             Claim::Outage(Outage { start, length, .. }) => {
                 [start.map(|_| Kind::Start), length.map(|_| Kind::Length)]

@@ -1,9 +1,13 @@
 //! Takes the real core and real prober sessions through a history, without Raft and in simulated
 //! time. The targets log each request, which is the truth. Receivers accept each message at once.
 
+use std::ops::Range;
+use std::path::Path;
+
 use probity_coordinator::config::CoordinatorConfig;
 use probity_coordinator::fixed::{self, HistoryFiles, MEMBER, Preview};
 use probity_core::desired::{desired_since, is_news};
+use probity_core::restore::{INDEX_JUMP, into_new_cluster};
 use probity_core::{COMMAND_VERSION, State, rows};
 use probity_proto::slots::EXTRA_RUNS;
 use probity_proto::times::SECOND_US;
@@ -12,14 +16,15 @@ use probity_proto::v1::*;
 use probity_session::{Config, RunDone, Session, SlotStart, WriteNeed};
 use redb::backends::InMemoryBackend;
 
-use crate::history::{ALL, Act, EPOCH_US, Errors, History, Set, TARGETS, ZONES};
-use crate::resources;
+use crate::history::{ALL, Act, EPOCH_US, Errors, History, NEW_NAME, TARGETS, ZONES};
+use crate::resources::{self, Version};
 use crate::truth::Truth;
 
 const CLUSTER: &str = "oracle";
 /// The shortest step, so that work which is always due cannot stop the clock.
 const STEP_US: i64 = 1_000;
 const REQUEST_US: u64 = 20_000;
+const SLOW_REQUEST_US: u64 = 2_000_000;
 /// The leader notices after this time that a prober is silent.
 const SILENT_US: i64 = 3 * SECOND_US;
 
@@ -35,41 +40,38 @@ struct Prober {
 
 pub(crate) struct Cluster<'a> {
     history: &'a History,
-    config: &'a CoordinatorConfig,
+    dir: &'a Path,
+    config: CoordinatorConfig,
     pub(crate) state: State,
     pub(crate) truth: Truth<'a>,
     pub(crate) is_running: bool,
     index: u64,
     term: u64,
     probers: Vec<Prober>,
-    /// The targets of each probe, and how often it was edited.
-    versions: Vec<(Set, u32)>,
+    versions: Vec<Version>,
     /// The job, and when it next reports.
     job: Option<(usize, i64)>,
 }
 
 impl<'a> Cluster<'a> {
-    pub(crate) fn start(history: &'a History, config: &'a CoordinatorConfig) -> Cluster<'a> {
+    pub(crate) fn start(history: &'a History, dir: &'a Path) -> Cluster<'a> {
+        let names = Vec::from_iter(history.probes.iter().map(|probe| probe.name));
         let prober = |index| Prober { name: format!("p{index}"), ..Prober::default() };
         let job = history.probes.iter().position(|probe| probe.is_job());
         let mut cluster = Cluster {
             history,
-            config,
+            dir,
+            config: resources::configuration(history, &names, dir),
             state: State::new(),
             truth: Truth::new(history),
             is_running: false,
             index: 0,
             term: 0,
             probers: (0..history.probers.len()).map(prober).collect(),
-            versions: vec![(ALL, 0); history.probes.len()],
+            versions: names.iter().map(|&name| Version { name, targets: ALL, edits: 0 }).collect(),
             job: job.map(|probe| (probe, 7 * SECOND_US)),
         };
-        let member = MemberRecord {
-            id: MEMBER,
-            name: config.name.clone(),
-            max_command_version: COMMAND_VERSION,
-            ..MemberRecord::default()
-        };
+        let member = cluster.member();
         cluster.apply(Op::InitCluster(InitCluster {
             cluster_id: CLUSTER.to_owned(),
             cluster_name: CLUSTER.to_owned(),
@@ -82,6 +84,25 @@ impl<'a> Cluster<'a> {
         }
         cluster.put(resources::receivers());
         cluster
+    }
+
+    fn member(&self) -> MemberRecord {
+        MemberRecord {
+            id: MEMBER,
+            name: self.config.name.clone(),
+            max_command_version: COMMAND_VERSION,
+            ..MemberRecord::default()
+        }
+    }
+
+    pub(crate) fn name_of(&self, probe: usize) -> &'static str {
+        self.versions[probe].name
+    }
+
+    /// The settings, whose status page names each probe as it is called now.
+    pub(crate) fn present_config(&self) -> CoordinatorConfig {
+        let names = Vec::from_iter(self.versions.iter().map(|version| version.name));
+        resources::configuration(self.history, &names, self.dir)
     }
 
     fn time_us(&self) -> i64 {
@@ -105,25 +126,81 @@ impl<'a> Cluster<'a> {
     }
 
     fn put(&mut self, put: Vec<Resource>) {
+        self.change(ApplyResources { put, ..ApplyResources::default() });
+    }
+
+    pub(crate) fn delete(&mut self, resources: &[Resource]) {
+        let delete = resources.iter().map(key_of).collect();
+        self.change(ApplyResources { delete, ..ApplyResources::default() });
+    }
+
+    fn change(&mut self, change: ApplyResources) {
         let base_revision = self.state.meta().resource_revision;
-        self.apply(Op::ApplyResources(ApplyResources { base_revision, put, ..Default::default() }));
+        self.apply(Op::ApplyResources(ApplyResources { base_revision, ..change }));
+    }
+
+    /// The probe, and its SLO if it has one.
+    fn resources_of(&self, probe: usize) -> Vec<Resource> {
+        resources::probe(&self.history.probes[probe], self.versions[probe])
     }
 
     fn put_probe(&mut self, probe: usize) {
-        let (targets, edits) = self.versions[probe];
-        self.put(resources::probe(&self.history.probes[probe], targets, edits));
+        self.put(self.resources_of(probe));
+    }
+
+    fn rename(&mut self, probe: usize) {
+        let delete = Vec::from_iter(self.resources_of(probe).iter().map(key_of));
+        self.versions[probe].name = NEW_NAME;
+        let put = self.resources_of(probe);
+        let pairs = delete.iter().zip(&put);
+        let renames = pairs
+            .map(|(old, new)| Rename { from: Some(old.clone()), to: Some(key_of(new)) })
+            .collect();
+        self.change(ApplyResources { put, delete, renames, ..ApplyResources::default() });
+    }
+
+    /// Adds jobs that report one failure, and then stay silent.
+    pub(crate) fn add_failed_jobs(&mut self, numbers: Range<usize>) -> Vec<Resource> {
+        let jobs = resources::jobs(numbers);
+        self.put(jobs.clone());
+        for job in &jobs {
+            let check = format!("default/{}", job.name);
+            let mut report = PushReport { check, id: self.index, ..PushReport::default() };
+            report.set_signal(JobSignal::Failure);
+            self.apply(Op::PushReport(report));
+        }
+        jobs
+    }
+
+    /// Makes a new cluster of the records that a backup has. The files of the history stay.
+    pub(crate) fn restore(&mut self) {
+        let mut state = State::new();
+        for (table, key, value) in self.state.rows() {
+            state.load(table, key.as_str(), &value).expect("a stored record");
+        }
+        into_new_cluster(&mut state, self.index, "restored", self.member(), self.time_us())
+            .expect("the backup is restored");
+        self.state = state;
+        self.index += INDEX_JUMP;
     }
 
     pub(crate) fn act(&mut self, act: Act) {
         match act {
             Act::Add { probe } => self.put_probe(probe),
             Act::Edit { probe } => {
-                self.versions[probe].1 += 1;
+                self.versions[probe].edits += 1;
                 self.put_probe(probe);
             }
             Act::RemoveTarget { probe, target } => {
-                self.versions[probe].0 &= !(1 << target);
+                self.versions[probe].targets &= !(1 << target);
                 self.put_probe(probe);
+            }
+            Act::Rename { probe } => self.rename(probe),
+            Act::Pause { probe, length_us } => {
+                self.put(resources::window(self.name_of(probe), length_us, "pause"));
+            }
+            Act::StartWindow { probe, length_us } => {
+                self.put(resources::window(self.name_of(probe), length_us, "continue"));
             }
             Act::StopProber { prober } => self.stop_prober(prober),
             Act::StartProber { prober } => self.start_prober(prober),
@@ -187,7 +264,7 @@ impl<'a> Cluster<'a> {
         };
         prober.sent_revision = session.revision();
         session.on_connected();
-        session.on_welcome(CLUSTER);
+        session.on_welcome(&self.state.meta().cluster_id);
         session.set_sends_unwritten(true);
         let joined = vec![ProberJoined { hello: Some(hello) }];
         self.apply(Op::FleetChange(FleetChange { joined, ..FleetChange::default() }));
@@ -262,7 +339,7 @@ impl<'a> Cluster<'a> {
                 report.set_signal(JobSignal::Failure);
                 report.message = "disk full".to_owned();
             }
-            None => {}
+            Some(Errors::Slow) | None => {}
         }
         self.apply(Op::PushReport(report));
     }
@@ -326,10 +403,16 @@ impl<'a> Cluster<'a> {
     }
 }
 
+fn key_of(resource: &Resource) -> ResourceKey {
+    let Resource { kind, namespace, name, .. } = resource;
+    ResourceKey { kind: kind.clone(), namespace: namespace.clone(), name: name.clone() }
+}
+
 /// Makes the request of a slot.
 fn run(truth: &mut Truth<'_>, prober: usize, slot: &SlotStart) -> RunDone {
     let check = slot.spec().expect("an assignment").check;
-    let probe = truth.history.probes.iter().position(|probe| check.contains(probe.name));
+    let mut probes = truth.history.probes.iter();
+    let probe = probes.position(|probe| probe.names().iter().any(|name| check.contains(name)));
     let target = TARGETS.iter().position(|target| check.contains(target)).unwrap_or(0);
     let mut run = RunDone {
         reason: Reason::Good,
@@ -337,10 +420,14 @@ fn run(truth: &mut Truth<'_>, prober: usize, slot: &SlotStart) -> RunDone {
         duration_us: REQUEST_US,
         ..RunDone::default()
     };
-    if truth.request(probe.expect("a probe of the history"), target, prober).is_some() {
-        run.reason = Reason::StatusMismatch;
-        run.http_status = 502;
-        run.message = "status 502, want 200-299".to_owned();
+    match truth.request(probe.expect("a probe of the history"), target, prober) {
+        None => {}
+        Some(Errors::Slow) => run.duration_us = SLOW_REQUEST_US,
+        Some(Errors::All | Errors::Percent(_) | Errors::Once | Errors::Silence) => {
+            run.reason = Reason::StatusMismatch;
+            run.http_status = 502;
+            run.message = "status 502, want 200-299".to_owned();
+        }
     }
     run
 }

@@ -3,6 +3,8 @@
 //! Each probe gets one or two stories. The first story of the first probe follows from the seed's
 //! number, so that a few consecutive seeds have them all. All times are offsets from the start.
 
+mod situations;
+
 use std::fmt;
 use std::ops::Range;
 
@@ -14,9 +16,12 @@ use rand_chacha::ChaCha8Rng;
 /// 2026-06-10 08:00 UTC.
 pub(crate) const EPOCH_US: i64 = 1_781_078_400 * SECOND_US;
 pub(crate) const MONTH: &str = "2026-06";
+pub(crate) const NEXT_DAY: &str = "2026-06-11";
 pub(crate) const ZONES: [&str; 3] = ["office", "fra", "sin"];
 const SITES: [&str; 4] = ["shop", "blog", "wiki", "cart"];
 const JOB: &str = "backup";
+/// The name of the first probe after its rename. No other probe is renamed.
+pub(crate) const NEW_NAME: &str = "kiosk";
 /// The hosts of a list are these words with `.example`.
 pub(crate) const TARGETS: [&str; 3] = ["alpha", "beta", "gamma"];
 /// No failure begins earlier.
@@ -30,19 +35,25 @@ pub(crate) fn has(set: Set, index: usize) -> bool {
     set & (1 << index) != 0
 }
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Probe {
     pub(crate) name: &'static str,
     pub(crate) interval_us: i64,
     /// 1 for a probe without a list.
     pub(crate) targets: usize,
     pub(crate) has_slo: bool,
+    pub(crate) has_slow_alert: bool,
     pub(crate) added_us: i64,
 }
 
 impl Probe {
     pub(crate) fn is_job(&self) -> bool {
         self.name == JOB
+    }
+
+    /// The names that the probe has at any time.
+    pub(crate) fn names(&self) -> [&'static str; 2] {
+        [self.name, if self.name == SITES[0] { NEW_NAME } else { self.name }]
     }
 }
 
@@ -55,6 +66,8 @@ pub(crate) enum Errors {
     Once,
     /// A job does not report.
     Silence,
+    /// Each request succeeds, but takes too long.
+    Slow,
 }
 
 #[derive(Debug, Clone)]
@@ -78,6 +91,18 @@ pub(crate) enum Act {
         probe: usize,
         target: usize,
     },
+    Rename {
+        probe: usize,
+    },
+    Pause {
+        probe: usize,
+        length_us: i64,
+    },
+    /// Starts a maintenance window in which the probe keeps running.
+    StartWindow {
+        probe: usize,
+        length_us: i64,
+    },
     StopProber {
         prober: usize,
     },
@@ -90,6 +115,21 @@ pub(crate) enum Act {
     Browse,
     /// A user also runs the commands, which takes longer.
     BrowseAndType,
+}
+
+/// Each kind of history has its own test.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Situation {
+    /// Several probes with any stories, an edit and a short restart.
+    Stories,
+    SlowRuns,
+    Pause,
+    FailureInWindow,
+    WindowInOutage,
+    Rename,
+    DeadProber,
+    Restart,
+    ClosedOutage,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -125,6 +165,7 @@ const STORIES: [Story; 12] = [
 
 #[derive(Debug)]
 pub(crate) struct History {
+    pub(crate) situation: Situation,
     pub(crate) seed: u64,
     pub(crate) zones: usize,
     /// The zone of each prober.
@@ -141,19 +182,27 @@ struct Author {
 }
 
 impl History {
-    pub(crate) fn draw(seed: u64) -> History {
+    pub(crate) fn draw(situation: Situation, seed: u64) -> History {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let story = STORIES[(seed % STORIES.len() as u64) as usize];
         let needs_zones = matches!(story, Story::Moving | Story::AddedDuringOutage | Story::Blips);
         let zones = rng.random_range(1 + usize::from(needs_zones)..=ZONES.len());
-        let probers =
-            if zones == 1 && rng.random_bool(0.3) { vec![0; 3] } else { (0..zones).collect() };
+        let has_stories = situation == Situation::Stories;
+        let probers = if has_stories && zones == 1 && rng.random_bool(0.3) {
+            vec![0; 3]
+        } else {
+            (0..zones).collect()
+        };
         let (probes, failures, acts) = Default::default();
-        let history = History { seed, zones, probers, probes, failures, acts };
+        let history = History { situation, seed, zones, probers, probes, failures, acts };
         let mut author = Author { rng, history };
-        author.add_probes(story);
-        author.add_stories(story);
-        author.add_changes();
+        if has_stories {
+            author.add_probes(story);
+            author.add_stories(story);
+            author.add_changes();
+        } else {
+            author.add_situation(situation);
+        }
         author.add_visits();
         author.history.acts.sort_by_key(|(at_us, _)| *at_us);
         author.history
@@ -181,18 +230,12 @@ impl Author {
                 interval_us: [10, 30, 30, 60].choose(&mut self.rng).unwrap_or(&30) * SECOND_US,
                 targets: if has_list { self.rng.random_range(2..=TARGETS.len()) } else { 1 },
                 has_slo: self.rng.random_bool(0.15),
-                added_us: 0,
+                ..Probe::default()
             };
             self.history.probes.push(probe);
         }
         if self.rng.random_bool(0.3) {
-            let job = Probe {
-                name: JOB,
-                interval_us: MINUTE_US,
-                targets: 1,
-                has_slo: false,
-                added_us: 0,
-            };
+            let job = Probe { name: JOB, interval_us: MINUTE_US, targets: 1, ..Probe::default() };
             self.history.probes.push(job);
         }
     }

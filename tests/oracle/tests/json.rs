@@ -57,8 +57,10 @@ impl Reader<'_> {
     /// The probes and targets that a value names. Without a target, all are meant.
     fn subject(&self, names: &[&Value]) -> Subject {
         let names = Value::from_iter(names.iter().copied().cloned());
-        let probes = Vec::from_iter(self.history.probes.iter().map(|probe| probe.name));
-        let subject = Subject { probes: named(&names, &probes), targets: named(&names, &TARGETS) };
+        let all = self.history.probes.iter().enumerate();
+        let found = all.filter(|(_, probe)| named(&names, &probe.names()) != 0);
+        let probes: Set = found.map(|(index, _)| 1 << index).sum();
+        let subject = Subject { probes, targets: named(&names, &TARGETS) };
         if subject.targets == 0 { subject.all_targets() } else { subject }
     }
 
@@ -78,7 +80,7 @@ impl Reader<'_> {
     fn read_health(&mut self, subject: Subject, status: &Value) {
         let (verdict, health) = (&status["verdict"], &status["health"]);
         let said = match verdict.as_str() {
-            Some("down") => Some(Status::Down),
+            Some("down") => Some(Status::VotedDown),
             Some("up") => Some(Status::Reachable),
             _ => None,
         };
@@ -86,10 +88,12 @@ impl Reader<'_> {
         let since = time(&health["since"]);
         let (said, since) = match health["state"].as_str() {
             Some("down") => (Some(Status::Down), since.map(Claim::FailingSince)),
-            Some("degraded") => (Some(Status::Failing), since.map(Claim::FailingSince)),
+            Some("degraded") => (Some(Status::Degraded), since.map(Claim::FailingSince)),
             Some("recovering") => (Some(Status::Up), since.map(Claim::NoFailureSince)),
             Some("up") => (Some(Status::Up), since.map(Claim::UpSince)),
             Some("no data" | "pending") => (Some(Status::NoData), None),
+            Some("paused") => (Some(Status::Paused), None),
+            Some("maintenance") => (Some(Status::InWindow), None),
             _ => (None, None),
         };
         let zones = |field: &str| Some(named(&health[field], &ZONES)).filter(|zones| *zones != 0);
@@ -148,14 +152,14 @@ impl Reader<'_> {
         }
         let count = |field: &str| fields[field].as_u64().map(|count| count as usize);
         let (end, good) = (time(&fields["lastBadAt"]), count("goodRuns"));
+        // Among runs of both kinds, the good ones are neither failed nor slow.
+        let good = good.filter(|_| fields["kind"] != "failed and slow");
         // 0 stands for "not counted".
-        let runs = count("badRuns").filter(|bad| *bad > 0).map(|bad| Claim::Runs {
-            start,
-            end,
-            bad,
-            good,
-        });
-        self.add(subject, ("outage", fields), runs);
+        let runs = |bad: usize| (bad > 0).then_some(Claim::Runs { start, end, bad, good });
+        let slow_runs = count("slowRuns").unwrap_or(0);
+        let failed_runs = count("badRuns").unwrap_or(0) - slow_runs;
+        self.add(subject, ("outage", fields), runs(failed_runs));
+        self.add(subject, ("outage", fields), runs(slow_runs).map(Claim::of_slow_runs));
     }
 
     fn read_uptime(&mut self, probe: &Value) {
@@ -199,7 +203,8 @@ impl Reader<'_> {
         let (subject, state) = (self.subject(&[&service["name"]]), &service["state"]);
         let status = match state.as_str() {
             Some("down") => Status::AllDown,
-            Some("partly") => Status::Failing,
+            Some("partly") => Status::Degraded,
+            Some("maintenance") => Status::UnderMaintenance,
             Some("working") => Status::Operational,
             _ => Status::NoData,
         };

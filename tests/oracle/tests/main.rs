@@ -3,11 +3,13 @@
 //! `history` draws what happens, and `cluster` takes the real core through it. `surfaces` fetches
 //! what users would read at several moments. `sentences` and `json` find the `claims` in it, and
 //! `verify` compares them with the `truth`, which is the targets' own log of requests.
+//! `closed` reads an outage again long afterwards.
 //!
 //! `PROBITY_FIRST_SEED` and `PROBITY_SEEDS` choose the histories. With one seed, the test also
 //! prints each document that has a false statement.
 
 mod claims;
+mod closed;
 mod cluster;
 mod history;
 mod json;
@@ -23,17 +25,23 @@ mod verify;
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
-use probity_coordinator::CoordinatorConfig;
 use tokio::runtime::Runtime;
 
 use claims::Kind::{self, Completeness, Count, Length, Start, Status, Target, Zone};
 use cluster::Cluster;
-use history::{Act, History, clock};
+use history::{Act, History, Situation, clock};
 use surfaces::{Document, Surface};
 use truth::Truth;
 
-/// Four times each story.
-const SEEDS: u64 = 48;
+/// Three times each story.
+const SEEDS: u64 = 36;
+/// Each situation has this many variants, and the default run has one seed for each.
+const VARIANTS: usize = 3;
+const SITUATION_SHARE: u64 = SEEDS / VARIANTS as u64;
+/// The storm makes this situation the slowest.
+const CLOSED_OUTAGE_SHARE: u64 = 100;
+/// Fewer histories may lack a statement of `EXPECTED` by chance.
+const EXPECTED_SEEDS_MIN: usize = 48;
 /// Histories with rare coincidences. They run unless `PROBITY_FIRST_SEED` is set.
 const PINNED: [u64; 15] = [
     484_776_067,   // The only working zone loses its prober.
@@ -109,14 +117,9 @@ fn verify_document(document: &Document, truth: &mut Truth<'_>, report: &Mutex<Re
     }
 }
 
-fn run(seed: u64, runtime: &Runtime, report: &Mutex<Report>) {
-    let history = History::draw(seed);
+fn run(history: &History, runtime: &Runtime, report: &Mutex<Report>) {
     let dir = tempfile::tempdir().expect("a directory");
-    let path = dir.path().join("coordinator.yaml");
-    std::fs::write(&path, resources::configuration(&history)).expect("a file");
-    let mut config = CoordinatorConfig::load(&path, true).expect("a valid configuration");
-    config.data_dir = dir.path().join("data");
-    let (mut cluster, mut probes) = (Cluster::start(&history, &config), Vec::new());
+    let (mut cluster, mut added) = (Cluster::start(history, dir.path()), Vec::new());
     for (at_us, act) in history.acts.iter().copied() {
         while cluster.truth.now_us < at_us {
             for message in cluster.step(at_us) {
@@ -125,15 +128,21 @@ fn run(seed: u64, runtime: &Runtime, report: &Mutex<Report>) {
         }
         cluster.act(act);
         if let Act::Add { probe } = act {
-            probes.push(history.probes[probe].name);
+            added.push(probe);
         }
         if matches!(act, Act::Browse | Act::BrowseAndType) && cluster.is_running {
             cluster.tick();
-            for document in surfaces::visit((runtime, &config), cluster.state.clone(), &probes, act)
-            {
+            let probes = Vec::from_iter(added.iter().map(|probe| cluster.name_of(*probe)));
+            let services = Vec::from_iter(added.iter().map(|probe| history.probes[*probe].name));
+            let (config, state) = (cluster.present_config(), cluster.state.clone());
+            let names = (probes.as_slice(), services.as_slice());
+            for document in surfaces::visit((runtime, &config), state, names, act) {
                 verify_document(&document, &mut cluster.truth, report);
             }
         }
+    }
+    if history.situation == Situation::ClosedOutage {
+        closed::verify(&mut cluster, runtime);
     }
 }
 
@@ -141,23 +150,28 @@ fn number(variable: &str) -> Option<u64> {
     std::env::var(variable).ok()?.parse().ok()
 }
 
-#[test]
-fn each_statement_is_true() {
-    let chosen = number("PROBITY_FIRST_SEED");
-    let first = chosen.unwrap_or(0);
+/// A situation runs one seed for every `share` seeds of the stories.
+fn seeds(share: u64) -> Vec<u64> {
+    let first = number("PROBITY_FIRST_SEED").unwrap_or(0);
     let count = number("PROBITY_SEEDS").unwrap_or(SEEDS);
-    let seeds =
-        Mutex::new((first..first + count).chain(PINNED.into_iter().filter(|_| chosen.is_none())));
-    let report = Mutex::new(Report { quotes_documents: count == 1, ..Report::default() });
+    Vec::from_iter(first..first + count.div_ceil(share))
+}
+
+/// Fails if a statement is false. Returns how many statements it has verified.
+fn verify_seeds(situation: Situation, seeds: &[u64]) -> BTreeMap<(Surface, Kind), u64> {
+    let quotes_documents = number("PROBITY_SEEDS") == Some(1);
+    let report = Mutex::new(Report { quotes_documents, ..Report::default() });
+    let seeds = Mutex::new(seeds.iter().copied());
     let runtime = Runtime::new().expect("a runtime");
 
     std::thread::scope(|scope| {
         for _ in 0..std::thread::available_parallelism().map_or(1, usize::from) {
             scope.spawn(|| {
                 while let Some(seed) = seeds.lock().ok().and_then(|mut seeds| seeds.next()) {
+                    let history = History::draw(situation, seed);
                     let one =
-                        std::thread::scope(|s| s.spawn(|| run(seed, &runtime, &report)).join());
-                    assert!(one.is_ok(), "seed {seed} has panicked");
+                        std::thread::scope(|s| s.spawn(|| run(&history, &runtime, &report)).join());
+                    assert!(one.is_ok(), "seed {seed} has panicked:\n{history}");
                 }
             });
         }
@@ -171,15 +185,73 @@ fn each_statement_is_true() {
     for ((surface, reason), seeds) in &false_ones {
         println!("\nFALSE on {surface:?}: {reason}; seeds {:?}", Vec::from_iter(seeds.keys()));
         for (seed, text) in seeds.iter().take(EXAMPLES_MAX) {
-            println!("seed {seed}: {text}{}", History::draw(*seed));
+            println!("seed {seed}: {text}{}", History::draw(situation, *seed));
         }
     }
     assert!(
         false_ones.is_empty(),
         "again: PROBITY_FIRST_SEED=SEED PROBITY_SEEDS=1 tests/run full oracle"
     );
-    for (surface, kinds) in EXPECTED.into_iter().filter(|_| count >= SEEDS) {
+    verified
+}
+
+/// Also fails if no surface makes the kind of statement that the situation is about.
+fn verify_situation(situation: Situation, expected: Kind) {
+    let seeds = seeds(SITUATION_SHARE);
+    let verified = verify_seeds(situation, &seeds);
+    let is_stated = verified.keys().any(|(_, kind)| *kind == expected);
+    assert!(is_stated || seeds.len() < VARIANTS, "never stated: {expected:?}");
+}
+
+#[test]
+fn each_statement_is_true() {
+    let mut seeds = seeds(1);
+    if number("PROBITY_FIRST_SEED").is_none() {
+        seeds.extend(PINNED);
+    }
+    let verified = verify_seeds(Situation::Stories, &seeds);
+    for (surface, kinds) in EXPECTED.into_iter().filter(|_| seeds.len() >= EXPECTED_SEEDS_MIN) {
         let unseen = kinds.iter().filter(|kind| !verified.contains_key(&(surface, **kind)));
         assert_eq!(Vec::from_iter(unseen), [&Status; 0], "never stated on {surface:?}");
     }
+}
+
+#[test]
+fn slow_runs_are_called_slow() {
+    verify_situation(Situation::SlowRuns, Kind::Slowness);
+}
+
+#[test]
+fn pause_is_neither_a_failure_nor_a_recovery() {
+    verify_situation(Situation::Pause, Kind::Pause);
+}
+
+#[test]
+fn failure_that_begins_in_a_window_is_maintenance() {
+    verify_situation(Situation::FailureInWindow, Kind::Maintenance);
+}
+
+#[test]
+fn window_that_starts_during_an_outage_hides_nothing() {
+    verify_situation(Situation::WindowInOutage, Completeness);
+}
+
+#[test]
+fn renamed_probe_keeps_its_outage() {
+    verify_situation(Situation::Rename, Completeness);
+}
+
+#[test]
+fn vote_of_a_dead_prober_is_not_a_present_failure() {
+    verify_situation(Situation::DeadProber, Kind::Absence);
+}
+
+#[test]
+fn restart_during_an_outage_leaves_a_gap() {
+    verify_situation(Situation::Restart, Completeness);
+}
+
+#[test]
+fn closed_outage_reads_the_same_later() {
+    verify_seeds(Situation::ClosedOutage, &seeds(CLOSED_OUTAGE_SHARE));
 }

@@ -222,10 +222,7 @@ impl<'a> Outages<'a> {
     }
 
     pub(crate) fn are_listed(&self, entries: &[(Subject, Outage)]) -> bool {
-        // The public page omits an ongoing outage while it does not know the present status.
-        let is_unknown =
-            |streak: &Streak| streak.until_us == self.truth.now_us && self.truth.is_unsettled();
-        self.paged().filter(|(_, streak)| !is_unknown(streak)).all(|(lane, streak)| {
+        self.paged().all(|(lane, streak)| {
             entries.iter().any(|(subject, entry)| {
                 let from_us = entry.start.map_or(0, |start| start.0);
                 let time = Between(from_us, entry.end.map_or(self.truth.now_us, |end| end.1));
@@ -283,10 +280,17 @@ impl<'a> Outages<'a> {
         (!self.downtime().is_near(length, 0)).then_some("the downtime was another one")
     }
 
+    /// The lanes must have the measure `Maintenance`.
+    pub(crate) fn refute_maintenance(&self, length: Between) -> Option<&'static str> {
+        let time = if self.streaks.is_empty() { Between::exactly(0) } else { self.downtime() };
+        (!time.is_near(length, 0)).then_some("the maintenance had another length")
+    }
+
     pub(crate) fn refute_uptime(&self, ppm: Between) -> Option<&'static str> {
         let first_us = self.lanes.iter().map(|lane| lane.runs[0].at_us).min()?;
         let longest_us = self.truth.now_us - first_us + self.slack_us;
-        let shortest_us = longest_us - 3 * self.slack_us - self.truth.stopped_us();
+        let planned_us: i64 = self.truth.windows().map(|(_, time)| time.end - time.start).sum();
+        let shortest_us = longest_us - 3 * self.slack_us - self.truth.stopped_us() - planned_us;
         let down_us = |ppm: i64, watched_us: i64| (1_000_000 - ppm) * watched_us / 1_000_000;
         self.refute_downtime(Between(
             down_us(ppm.1, shortest_us.max(0)),

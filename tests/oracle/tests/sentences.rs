@@ -5,7 +5,7 @@
 
 use probity_proto::times::DAY_US;
 
-use crate::claims::Status::{AllDown, Down, Failed, Failing, HadErrors, Resolved};
+use crate::claims::Status::{AllDown, Degraded, Down, Failed, Failing, HadErrors, Resolved};
 use crate::claims::{Between, Claim, Outage, Statement, Subject};
 use crate::history::{ALL, History};
 use crate::phrases::Meaning::{self, *};
@@ -160,7 +160,7 @@ impl Reader<'_> {
                 return self.add_to_outage(meaning, values, subject, line);
             }
             Is(status) => {
-                self.is_present = matches!(status, AllDown | Down | Failing);
+                self.is_present = matches!(status, AllDown | Down | Failing | Degraded);
                 Claim::Is(status)
             }
             ProbeIs(status) | AllAre(status) | Had(status) => Claim::Is(status),

@@ -82,32 +82,52 @@ pub(crate) fn of_message(Preview { rows, body }: &Preview) -> Document {
     Document { surface: Surface::Pager, source, text }
 }
 
-/// Starts the servers for `state`, and reads what they say about `probes`.
+/// Starts the servers for `state`, and reads what they say about these probes and services.
 pub(crate) fn visit(
     (runtime, config): (&Runtime, &CoordinatorConfig),
     state: State,
-    probes: &[&str],
+    (probes, services): (&[&str], &[&str]),
     act: Act,
 ) -> Vec<Document> {
-    let stop = CancellationToken::new();
-    let addresses = runtime.block_on(fixed::serve(config.clone(), state, stop.clone()));
-    let mut visit = Visit { addresses: addresses.expect("the servers start"), read: Vec::new() };
+    let mut visit = Visit::start((runtime, config), state);
     let incidents = visit.read_api();
     visit.read_pages(probes, &incidents);
-    visit.read_public(probes);
+    visit.read_public(services);
     if act == Act::BrowseAndType {
         visit.run_commands(probes, &incidents);
     }
-    stop.cancel();
+    visit.stop.cancel();
+    visit.read
+}
+
+/// Starts the servers for `state`, and reads these pages and paths of the API.
+pub(crate) fn fetch_all(
+    (runtime, config): (&Runtime, &CoordinatorConfig),
+    state: State,
+    paths: &[(Surface, String)],
+) -> Vec<Document> {
+    let mut visit = Visit::start((runtime, config), state);
+    let http = visit.addresses.http;
+    for (surface, path) in paths {
+        visit.fetch(*surface, http, path);
+    }
+    visit.stop.cancel();
     visit.read
 }
 
 struct Visit {
+    stop: CancellationToken,
     addresses: Addresses,
     read: Vec<Document>,
 }
 
 impl Visit {
+    fn start((runtime, config): (&Runtime, &CoordinatorConfig), state: State) -> Visit {
+        let stop = CancellationToken::new();
+        let addresses = runtime.block_on(fixed::serve(config.clone(), state, stop.clone()));
+        Visit { stop, addresses: addresses.expect("the servers start"), read: Vec::new() }
+    }
+
     fn fetch(&mut self, surface: Surface, address: SocketAddr, path: &str) -> &str {
         let body = get(address, path);
         let text = if body.starts_with('{') { body } else { plain(&body) };
@@ -139,14 +159,14 @@ impl Visit {
         }
     }
 
-    fn read_public(&mut self, probes: &[&str]) {
+    fn read_public(&mut self, services: &[&str]) {
         let public = self.addresses.public.expect("a status page");
         self.fetch(Surface::PublicPage, public, "/");
         self.fetch(Surface::Feed, public, "/feed.atom");
         self.fetch(Surface::StatusJson, public, "/status.json");
-        for probe in probes {
+        for service in services {
             for badge in ["status", "uptime"] {
-                self.fetch(Surface::Badges, public, &format!("/badges/{probe}/{badge}.svg"));
+                self.fetch(Surface::Badges, public, &format!("/badges/{service}/{badge}.svg"));
             }
         }
     }

@@ -67,9 +67,10 @@ fn words(line: &str) -> Vec<String> {
 }
 
 fn name_or_number(word: &str, history: &History) -> Token {
-    let probe = history.probes.iter().position(|probe| probe.name == word).map(Token::Probe);
+    let probe = history.probes.iter().position(|probe| probe.names().contains(&word));
     let among = |all: [&str; 3]| all.iter().position(|name| *name == word);
     probe
+        .map(Token::Probe)
         .or_else(|| among(TARGETS).map(Token::Target))
         .or_else(|| among(ZONES).map(Token::Zone))
         .or_else(|| word.parse().ok().map(Token::Number))

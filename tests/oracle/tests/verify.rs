@@ -4,20 +4,65 @@
 //! threshold, quorum or recovery period of the product. `outages.rs` has the times of outages.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use probity_proto::times::MINUTE_US;
 
 use crate::claims::{Between, Claim, Statement, Status, Subject};
 use crate::history::{Act, Set, has};
 use crate::outages::Outages;
-use crate::truth::{Lane, Truth};
+use crate::truth::{Lane, Measure, Truth};
 
 /// Returns why a statement is false.
 pub(crate) fn refute(truth: &Truth<'_>, statement: &Statement) -> Option<&'static str> {
-    let lanes = truth.lanes(statement.subject);
+    let Statement { subject, claim, .. } = statement;
+    let mut reasons = measures(claim).iter().map(|one| refute_by(truth, *subject, claim, *one));
+    let first = reasons.next().flatten()?;
+    reasons.all(|reason| reason.is_some()).then_some(first)
+}
+
+/// A claim must hold by one of these measures.
+fn measures(claim: &Claim) -> &'static [Measure] {
+    match claim {
+        Claim::OfSlowRuns(_) => &[Measure::Slow],
+        Claim::Maintenance(_) => &[Measure::Maintenance],
+        Claim::Outage(outage) if outage.listed.is_some() => &[Measure::Downtime],
+        Claim::Is(Status::UnderMaintenance)
+        | Claim::ProbesWithOutage(_)
+        | Claim::Downtime(_)
+        | Claim::Longest(_)
+        | Claim::Uptime(_)
+        | Claim::Lists(_) => &[Measure::Downtime],
+        // The words of these do not say whether runs failed or were slow.
+        Claim::Is(Status::Degraded | Status::WasDegraded)
+        | Claim::Outage(_)
+        | Claim::FailingSince(_)
+        | Claim::FailingFor(_)
+        | Claim::NoFailureSince(_)
+        | Claim::FailsFrom(_)
+        | Claim::FailedFrom(_) => &[Measure::Failed, Measure::Slow, Measure::FailedOrSlow],
+        Claim::Is(_)
+        | Claim::UpSince(_)
+        | Claim::Runs { .. }
+        | Claim::Strip { .. }
+        | Claim::WorksFrom(_)
+        | Claim::LostFrom(_)
+        | Claim::TargetsDown { .. }
+        | Claim::Banner { .. }
+        | Claim::ProbesUp(_) => &[Measure::Failed],
+    }
+}
+
+fn refute_by(
+    truth: &Truth<'_>,
+    subject: Subject,
+    claim: &Claim,
+    measure: Measure,
+) -> Option<&'static str> {
+    let lanes = truth.lanes(subject, measure);
     let (view, outages) = (View { truth, lanes: &lanes }, Outages::of(truth, &lanes));
     let unless = |is_true: bool, why| if is_true { None } else { Some(why) };
-    match &statement.claim {
+    match claim {
         Claim::Is(status) => view.refute_status(*status),
         Claim::Outage(outage) => outages.refute(outage),
         Claim::FailingSince(at) => unless(outages.has_onset(*at), "no zone began to fail then"),
@@ -46,7 +91,7 @@ pub(crate) fn refute(truth: &Truth<'_>, statement: &Statement) -> Option<&'stati
             };
             unless(view.in_each(*zones, is_lost), "a named zone reports, or was not failing")
         }
-        Claim::OfSlowRuns(_) => Some("no run was slow"),
+        Claim::OfSlowRuns(inner) => refute_by(truth, subject, inner, measure),
         Claim::TargetsDown { down, all } => view.refute_targets(*down, *all),
         Claim::Banner { named, more } => {
             let unnamed = view.probes_down().into_iter().filter(|probe| !has(*named, *probe));
@@ -60,7 +105,7 @@ pub(crate) fn refute(truth: &Truth<'_>, statement: &Statement) -> Option<&'stati
         Claim::ProbesWithOutage(count) => outages.refute_probe_count(*count),
         Claim::Downtime(length) => outages.refute_downtime(*length),
         Claim::Longest(length) => outages.refute_longest(*length),
-        Claim::Maintenance(length) => unless(length.0 <= 0, "there was no maintenance"),
+        Claim::Maintenance(length) => outages.refute_maintenance(*length),
         Claim::Uptime(ppm) => outages.refute_uptime(*ppm),
         Claim::Lists(entries) => {
             unless(outages.are_listed(entries), "an outage that has paged is missing")
@@ -79,18 +124,53 @@ impl View<'_> {
         self.lanes.iter().filter(|lane| !lane.is_removed)
     }
 
-    /// Whether one of the last two runs was bad, now or an interval ago.
+    /// Like `has_bad_vote`, but an old run or one before a gap is not a present failure.
     fn has_just_failed(&self, lane: &Lane<'_>) -> bool {
+        self.has_bad_vote(&lane.present(self.truth.now_us))
+    }
+
+    /// Whether one of the last two runs was bad, now or an interval ago.
+    fn has_bad_vote(&self, lane: &Lane<'_>) -> bool {
         !lane.is_removed && lane.latest(self.truth.now_us, 2).iter().any(|run| run.is_bad)
     }
 
     /// Also true between scattered errors, and for some runs after the last one.
     fn may_fail(&self, lane: &Lane<'_>) -> bool {
         let now_us = self.truth.now_us;
-        // Extra runs make four runs a short time, and a restart makes them a long one.
-        let recent = lane.between(now_us - 5 * lane.interval_us, now_us);
-        let has_failed = recent.chain(lane.latest(now_us, 4)).any(|run| run.is_bad);
-        !lane.is_removed && (has_failed || self.truth.is_at_risk(lane))
+        let present = lane.present(now_us);
+        // After failures that have returned, two good runs do not show a repair.
+        let mut check = self.lanes.iter().filter(|other| other.check() == lane.check());
+        let runs: usize = if check.any(|other| other.streaks(now_us).len() > 1) { 4 } else { 2 };
+        // Extra runs make these runs a short time.
+        let recent = present.between(now_us - (runs as i64 + 1) * lane.interval_us, now_us);
+        let has_failed = recent.chain(present.latest(now_us, runs)).any(|run| run.is_bad);
+        let is_at_risk = !present.runs.is_empty() && self.truth.is_at_risk(lane);
+        !lane.is_removed && (has_failed || is_at_risk)
+    }
+
+    /// Whether a zone fell silent in a solid failure. No run has shown its recovery.
+    fn has_lost_zone(&self) -> bool {
+        let now_us = self.truth.now_us;
+        let is_lost = |lane: &Lane<'_>| {
+            lane.present(now_us).runs.is_empty()
+                && lane.has_worked_before(now_us)
+                && lane.runs.iter().rev().take(3).all(|run| run.is_bad)
+        };
+        self.current().any(|lane| self.most_of_zone(lane, is_lost))
+    }
+
+    /// Whether one of these windows belongs to the subject, and had not ended by `from_us`.
+    fn has_any(&self, mut all: impl Iterator<Item = (usize, Range<i64>)>, from_us: i64) -> bool {
+        all.any(|(probe, time)| time.end >= from_us && self.lanes.iter().any(|l| l.probe == probe))
+    }
+
+    /// Whether the present failure began in a maintenance window that is still active.
+    fn is_planned(&self) -> bool {
+        self.truth.history.failures.iter().any(|failure| {
+            self.lanes.iter().any(|lane| lane.probe == failure.probe)
+                && failure.time.contains(&self.truth.now_us)
+                && self.truth.is_planned(failure.probe, failure.time.start)
+        })
     }
 
     /// Whether the last two runs were bad, now and throughout the last interval.
@@ -146,7 +226,10 @@ impl View<'_> {
         let from_us = self.truth.now_us - 3 * interval_us - 2 * MINUTE_US;
         let mut acts = self.truth.past_acts().filter(|(at_us, _)| *at_us > from_us);
         self.lanes.is_empty()
-            || acts.any(|(_, act)| !matches!(act, Act::Browse | Act::BrowseAndType))
+            || self.has_any(self.truth.pauses(), from_us)
+            || acts.any(|(_, act)| {
+                !matches!(act, Act::Browse | Act::BrowseAndType | Act::StartWindow { .. })
+            })
     }
 
     fn refute_status(&self, status: Status) -> Option<&'static str> {
@@ -156,7 +239,13 @@ impl View<'_> {
             |lane: &Lane<'_>| self.surely_fails(lane) && lane.has_worked_before(now_us);
         let is_stale = |lane: &Lane<'_>| lane.latest(now_us, 0).is_empty();
         let is_any_down = self.checks().any(|check| self.is_surely_down(check));
+        let is_paused = self.has_any(self.truth.pauses(), now_us);
+        let has_window = self.has_any(self.truth.windows(), now_us);
         let (is_true, why) = match status {
+            Status::AllDown if self.is_planned() => (false, "the failure is maintenance"),
+            Status::Up | Status::Operational if self.has_lost_zone() => {
+                (false, "a failing zone fell silent")
+            }
             Status::AllDown => (
                 self.current().any(|lane| self.has_just_failed(lane))
                     && self.current().all(|lane| {
@@ -165,9 +254,14 @@ impl View<'_> {
                 "a zone or a target works",
             ),
             Status::Down => {
-                (self.current().any(|lane| self.has_just_failed(lane)), "the latest runs are good")
+                (self.current().any(|lane| self.has_just_failed(lane)), "no recent run fails")
             }
-            Status::Failing => (self.current().any(|lane| self.may_fail(lane)), "it was repaired"),
+            Status::VotedDown => {
+                (self.current().any(|lane| self.has_bad_vote(lane)), "the latest runs are good")
+            }
+            Status::Failing | Status::Degraded => {
+                (self.current().any(|lane| self.may_fail(lane)), "it was repaired, or is silent")
+            }
             Status::Up => (!is_any_down && !self.current().any(has_broken), "a zone fails"),
             Status::Operational => (
                 !is_any_down && !self.current().any(|lane| self.most_of_zone(lane, has_broken)),
@@ -177,10 +271,16 @@ impl View<'_> {
             Status::Resolved => {
                 (!self.current().any(|lane| self.surely_fails(lane)), "a zone still fails")
             }
-            Status::Failed => {
+            Status::Failed | Status::WasDegraded => {
                 (self.lanes.iter().flat_map(|lane| lane.runs).any(|r| r.is_bad), "it never failed")
             }
             Status::HadErrors => (self.has_good_run_between_bad_ones(), "no errors were scattered"),
+            Status::Paused => (is_paused, "no pause is active"),
+            Status::InWindow => (has_window || is_paused, "no maintenance window is active"),
+            Status::UnderMaintenance => (
+                is_paused || has_window && !self.current().any(|lane| self.surely_fails(lane)),
+                "no window is active, or the failure began before it",
+            ),
             Status::NoData => (
                 self.is_unsettled() || self.current().any(|lane| self.was_lost_failing(lane)),
                 "all runs were reported",
@@ -229,7 +329,7 @@ impl View<'_> {
         let cuts = self
             .truth
             .past_acts()
-            .filter(|(_, act)| matches!(act, Act::Edit { .. } | Act::StopProber { .. }));
+            .filter(|(_, act)| changes_probe(*act) || matches!(act, Act::StopProber { .. }));
         let lost = cuts.count() * self.truth.history.probers.len();
         let fits = |sure: &[usize; 2]| {
             bad + lost >= sure[1] && good.is_none_or(|good| good + lost >= sure[0])
@@ -253,14 +353,21 @@ impl View<'_> {
         // An edit can cut off a run, which the strip then lacks.
         let is_edited = self.truth.past_acts().any(|(at_us, act)| {
             let shows_it = |lane: &&Lane<'_>| lane.between(at_us, i64::MAX).count() <= marks.len();
-            matches!(act, Act::Edit { .. }) && own.iter().any(shows_it)
+            changes_probe(act) && own.iter().any(shows_it)
         });
         is_shared || is_edited || is_job && self.truth.stopped_us() > 0 || own.iter().any(shows)
     }
 }
 
+/// Whether an act replaces or ends the assignments of a probe, as an edit does.
+fn changes_probe(act: Act) -> bool {
+    matches!(act, Act::Edit { .. } | Act::Rename { .. } | Act::Pause { .. })
+}
+
 /// The subjects that a page says are failing.
 pub(crate) fn paged(statements: &[Statement]) -> impl Iterator<Item = Subject> {
-    let is_page = |s: &&Statement| matches!(s.claim, Claim::Is(Status::Down | Status::Failing));
+    let is_page = |s: &&Statement| {
+        matches!(s.claim, Claim::Is(Status::Down | Status::Failing | Status::Degraded))
+    };
     statements.iter().filter(is_page).map(|statement| statement.subject)
 }
