@@ -4,7 +4,7 @@
 //! These are often posted in public. Only single values change, so the document keeps its lines.
 
 use probity_proto::ResourceKind as Kind;
-use probity_proto::credentials::{self, Scope, has_key};
+use probity_proto::credentials::{self, Scope, has_key, is_secret_name};
 use probity_proto::secret_refs::{is_credential, is_credential_name};
 use serde_json::Value;
 
@@ -15,8 +15,10 @@ const HIDDEN_PATH: &str = "/...";
 const COMMANDS: [&str; 3] = ["check", "run", "undoBy"];
 /// The fields below which users choose the names.
 const NAMED_BY_USERS: &str = "annotations form headers json labels metadata parameters";
-/// The fields whose text a probe sends.
-const SENT: [&str; 2] = ["body", "send"];
+/// The fields whose text a probe or a webhook sends.
+const SENT: [&str; 3] = ["body", "send", "template"];
+/// The fields of an assertion that have a whole value.
+const EXPECTED: [&str; 2] = ["equals", "notEquals"];
 /// The fields that only resemble credentials by their names.
 const PUBLIC: [&str; 2] = ["secretRef", "tokenUrl"];
 
@@ -71,7 +73,13 @@ fn hide_below<'v>(kind: Kind, keys: &mut Vec<&'v str>, value: &'v mut Value) {
             }
         }
         Value::Object(fields) => {
+            let subject = fields.get("jsonPath").or(fields.get("name")).and_then(Value::as_str);
+            let expects_credential = subject.is_some_and(is_secret_name);
             for (key, field) in fields {
+                if expects_credential && EXPECTED.contains(&key.as_str()) && field.is_string() {
+                    *field = HIDDEN.into();
+                    continue;
+                }
                 keys.push(key.as_str());
                 hide_below(kind, keys, field);
                 keys.pop();

@@ -173,7 +173,10 @@ pub fn as_written(mut object: Json) -> Json {
         }
     };
     remove(object.pointer_mut("/metadata/annotations"), &["probity/namespace"]);
-    remove(object.get_mut("metadata"), &[SERVER_METADATA, &["namespace"]].concat());
+    // A viewer's copy keeps its mark, so that `apply` rejects it.
+    let mut of_server = [SERVER_METADATA, &["namespace"]].concat();
+    of_server.retain(|key| *key != "credentialsHidden");
+    remove(object.get_mut("metadata"), &of_server);
     remove(Some(&mut object), SERVER_KEYS);
     object
 }

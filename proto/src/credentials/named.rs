@@ -67,6 +67,9 @@ impl<'t> Name<'t> {
         if is_request && ["AUTH", "PASS"].contains(&self.text) && self.after.starts_with(' ') {
             return Some(until(&self.after[1..], &['\r', '\n']));
         }
+        if let Some(items) = self.list() {
+            return Some(items);
+        }
         let is_secret = is_secret_name(self.text) || is_request && is_credential_name(self.text);
         // The end of a path, as in `/oauth/token: refused`, is not a name.
         if !is_secret || self.text.ends_with('.') || self.before.ends_with('/') {
@@ -97,6 +100,18 @@ impl<'t> Name<'t> {
             return Some(&rest[..rest.find(|c: char| !c.is_ascii_digit()).unwrap_or(rest.len())]);
         }
         self.bare_value(sign, rest)
+    }
+
+    /// The texts of a list in JSON, as in `"tokens": ["a", "b"]`, without the outer quotes.
+    fn list(&self) -> Option<&'t str> {
+        let (_, after) = strip_quote(self.after)?;
+        let list = after.strip_prefix(':')?.trim_start().strip_prefix('[')?;
+        let (quote, items) = strip_quote(list.trim_start())?;
+        if !is_secret_name(self.text) && !is_secret_name(self.text.strip_suffix('s')?) {
+            return None;
+        }
+        let items = until(items, &[']']).trim_end();
+        Some(items.strip_suffix(quote).unwrap_or(items))
     }
 
     /// A value without quotes at the start of `rest`.

@@ -90,6 +90,7 @@ fn credentials_on_error_pages_are_hidden() {
             r#"body is "{\"client_secret\":\"«x1y»\"}", want ok"#,
             "{&quot;apiKey&quot;: &quot;«x1y»&quot;}",
             r#"{"token": "«cut in the mid»"#,
+            r#"{"tokens":["«x1y","z2w»"], "items": ["x1y"], "keys": ["x1y"], "token": []}"#,
             "db:\n  password: «swordfish»\n  token: «abc»\n  port: 5432",
             "login failed with password: «Hn42Zq81», retrying",
             "Array ( [db_password] => «x1y» ) ['secret' => '«x1y»']",

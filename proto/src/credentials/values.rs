@@ -86,6 +86,7 @@ pub(super) fn is_harmless(value: &str) -> bool {
     !value.contains(char::is_alphanumeric)
         || value.contains("$(")
         || value.contains("${")
+        || value.contains("{{")
         || value.starts_with("[secret")
         || is_placeholder
         || value.len() <= COUNT_DIGITS_MAX && value.bytes().all(|byte| byte.is_ascii_digit())

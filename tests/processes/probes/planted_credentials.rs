@@ -169,6 +169,9 @@ fn assert_clean_definitions(cluster: &Cluster, dir: &Path) {
     };
     let said = apply("query");
     assert!(said.code != 0 && said.err.contains("a viewer's copy"), "{said:?}");
+    let viewed = serde_json::from_str(&read("/api/v1/probes/default/query")).expect("JSON");
+    let exported = probity_resources::as_written(viewed);
+    assert_eq!(exported["metadata"]["credentialsHidden"], true, "{exported}");
     let said = apply("good");
     assert!(said.code == 0 && (said.out.clone() + &said.err).contains("unchanged"), "{said:?}");
 }
@@ -250,6 +253,10 @@ fn no_output_shows_a_planted_credential() {
     assert_ne!(site.count("/a?api_key=Planted1Query"), 0, "the site gets its key");
     let listed = format!("http://{}/stock?token=Planted1Listed", site.address);
     assert_target_has_both_names(&cluster, &listed);
+    let undo = "curl -u a:PlantedRollback1 a.test";
+    let said = cluster.client.run(&["annotate", "new token=PlantedText1", "--rollback", undo]);
+    assert_eq!(said.code, 0, "{said:?}");
+    assert_clean("annotations", &page(&cluster, "/api/v1/annotations"));
     assert_clean_resources(&cluster);
     assert_clean_definitions(&cluster, dir.path());
     assert_clean_game_day(&cluster);

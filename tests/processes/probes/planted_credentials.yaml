@@ -10,7 +10,11 @@ spec:
   interval: 1s
   timeout: 900ms
   alerts: [{downFor: 2s}]
-  http: {headers: {Authorization: Bearer PlantedROUNDBearer, Cookie: sid=PlantedROUNDCookie}}
+  http:
+    headers: {Authorization: Bearer PlantedROUNDBearer, Cookie: sid=PlantedROUNDCookie}
+    expect:
+      headers: [{name: X-Api-Key, equals: PlantedROUNDWanted}]
+      body: [{jsonPath: $.token, equals: PlantedROUNDExpected}]
 ---
 apiVersion: probity/v1
 kind: Probe
@@ -60,7 +64,7 @@ metadata: {name: failing}
 spec:
   webhook:
     url: http://SITE/hooks/PlantedROUNDx7Qm2Lp9Rk4Wz8
-    body: {template: '{"token": "PlantedROUNDTemplate"}'}
+    body: {template: '{"routing_key": "PlantedROUNDTemplate"}'}
 ---
 apiVersion: probity/v1
 kind: Route

@@ -6,6 +6,7 @@ use probity_coordinator_node::Live;
 use probity_core::State;
 use probity_core::alerting::incidents;
 use probity_core::annotations::{SUBJECT_KINDS, is_note};
+use probity_proto::credentials::{self, hide_owned};
 use probity_proto::v1::Annotate;
 use probity_proto::v1::command::Op;
 use probity_rpc::access::{ANNOTATE, Caller};
@@ -78,7 +79,10 @@ fn checked(asked: AnnotateRequest, admitted: &Admitted) -> Result<Annotate, Stat
         "" => only_namespace(admitted).unwrap_or_else(|| "default".to_owned()),
         _ => asked.namespace,
     };
-    let (rollback, author) = (one_line(&asked.rollback), one_line(&asked.author));
+    let author = one_line(&asked.author);
+    // Viewers and receivers get both texts.
+    let [text, rollback] =
+        [text, one_line(&asked.rollback)].map(|text| hide_owned(text, credentials::Scope::Text));
     Ok(Annotate { namespace, subject, text, url: asked.url, rollback, author })
 }
 

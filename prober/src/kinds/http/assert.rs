@@ -2,6 +2,7 @@
 
 use data_encoding::HEXLOWER;
 use http::{HeaderMap, Version};
+use probity_proto::credentials::{HIDDEN, is_secret_name};
 use probity_proto::v1::{
     BodyAssertion, HeaderAssertion, HttpExpect, JsonComparison, JsonPathAssertion, Reason,
     body_assertion, header_assertion,
@@ -73,7 +74,7 @@ fn header(
     let values: Vec<&[u8]> = headers.get_all(name).iter().map(|v| v.as_bytes()).collect();
     let (holds, wanted) = match &assertion.assertion {
         Some(Assertion::Equals(text)) => {
-            (values.contains(&text.as_bytes()), format!("want {text:?}"))
+            (values.contains(&text.as_bytes()), format!("want {:?}", shown(name, text)))
         }
         Some(Assertion::Matches(pattern)) => {
             let regex = patterns.regex(pattern)?;
@@ -106,7 +107,7 @@ fn header(
         return Ok(());
     }
     let found = match values.first() {
-        Some(value) => format!("is {:?}", excerpt(&String::from_utf8_lossy(value))),
+        Some(value) => format!("is {:?}", excerpt(shown(name, &String::from_utf8_lossy(value)))),
         None => "is missing".to_owned(),
     };
     Err(Failure::new(Reason::HeaderMismatch, format!("header {name:?} {found}, {wanted}")))
@@ -278,14 +279,25 @@ fn json_path(
     }
     for value in found {
         if !json_fits(patterns, value, comparison, &wanted)? {
+            let show = |value: &Value| match value.as_str() {
+                Some(text) => Value::from(shown(path, text)).to_string(),
+                None => value.to_string(),
+            };
+            let is_whole = matches!(comparison, JsonComparison::Equals | JsonComparison::NotEquals);
+            let wanted = if is_whole { show(&wanted) } else { wanted.to_string() };
             return body_mismatch(format!(
                 "{path} is {}, want {} {wanted}",
-                excerpt(&value.to_string()),
+                excerpt(&show(value)),
                 comparison_text(comparison)
             ));
         }
     }
     Ok(())
+}
+
+/// The value of a header or a JSONPath for a message, unless its `name` means a credential.
+fn shown<'v>(name: &str, value: &'v str) -> &'v str {
+    if is_secret_name(name) && !value.is_empty() { HIDDEN } else { value }
 }
 
 fn json_fits(
@@ -358,6 +370,20 @@ fn comparison_text(comparison: JsonComparison) -> &'static str {
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn mismatch_of_a_credential_quotes_neither_value() {
+        let assertion = JsonPathAssertion {
+            path: "$.token".to_owned(),
+            equals_json: json!("wanted1").to_string(),
+            comparison: JsonComparison::Equals as i32,
+        };
+
+        let failure = json_path(&Patterns::new(), &assertion, &json!({"token": "found1"}));
+
+        let message = failure.expect_err("a mismatch").message;
+        assert_eq!(message.matches(HIDDEN).count(), 2, "{message}");
+    }
 
     #[test]
     fn json_path_assertions_compare_all_selected_values() {

@@ -97,10 +97,7 @@ pub fn advice(member: &str, warning: &MemberWarning) -> String {
             "follow \"Spread the pods\" in docs/start/kubernetes.md".to_owned()
         }
         WarningKind::OperatorDown => format!("see `{}`, and the log of its pod", warning.detail),
-        WarningKind::AllowFileInvalid => {
-            "correct that file before its host restarts, which can block the present uses too"
-                .to_owned()
-        }
+        WarningKind::AllowFileInvalid => "correct that file".to_owned(),
         WarningKind::StateLost => {
             format!("restore a backup, or accept the loss with `{}`", warning.detail)
         }
