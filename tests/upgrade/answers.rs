@@ -218,6 +218,29 @@ fn keep_latest_details(value: &mut Value) {
     }
 }
 
+/// Two lists are ranked in another way today: the zones table by the status, and a report's longest
+/// outages by their length. A report that lists only the longest can therefore have other ones.
+fn align_rankings(place: &str, old: &mut Value, new: &mut Value) {
+    if place == "zones" {
+        for rows in [old, new].into_iter().filter_map(|table| list_at(table, "/rows")) {
+            rows.sort_by_key(|row| format!("{}/{}", row["namespace"], row["name"]));
+        }
+    } else if place == "uptime" {
+        let [old, new] = [old, new].map(|report| list_at(report, "/items").expect("probes"));
+        for (old, new) in old.iter_mut().zip(new) {
+            let count = old["outageCount"].as_u64().expect("a count") as usize;
+            let [old, new] = [old, new].map(|probe| list_at(probe, "/outages"));
+            let (Some(old), Some(new)) = (old, new) else { continue };
+            if count > old.len() && old.len() == new.len() {
+                let listed = old.len();
+                old.retain(|one| new.iter().any(|other| other["start"] == one["start"]));
+                new.retain(|one| old.iter().any(|other| other["start"] == one["start"]));
+                assert!(old.len() > listed / 2, "{} of {listed} outages remain", old.len());
+            }
+        }
+    }
+}
+
 fn list_at<'a>(value: &'a mut Value, pointer: &str) -> Option<&'a mut Vec<Value>> {
     value.pointer_mut(pointer)?.as_array_mut()
 }
@@ -259,7 +282,10 @@ pub(crate) fn compare(commit: &str, capture: &str) {
             if drops_details {
                 keep_latest_details(&mut new);
             }
-            found.extend(differences(commit, path.split('?').next().unwrap_or(path), old, &new));
+            let place = path.split('?').next().unwrap_or(path);
+            let mut old = old.clone();
+            align_rankings(place, &mut old, &mut new);
+            found.extend(differences(commit, place, &old, &new));
         }
 
         assert!(found.is_empty(), "after the {start} start:\n{}", found.join("\n"));

@@ -34,9 +34,10 @@ const LARGE: [&str; 5] = [
 ];
 
 /// Fields whose size is limited elsewhere. Each entry has the field and a note on what limits it.
-const ELSEWHERE: [(&str, &str); 8] = [
+const ELSEWHERE: [(&str, &str); 9] = [
     ("apply_resources.put", "common/resources, before the leader sees them"),
     ("apply_resources.delete", "the resources that there are"),
+    ("apply_resources.renames", "the leader finds at most one for each resource in `put`"),
     ("accept_rows.rows", "rows.rs: malformed; the leader proposes 8 MiB at a time"),
     ("fleet_change.joined", "the leader joins 64 at a time"),
     ("fleet_change.left", "the probers that there are"),

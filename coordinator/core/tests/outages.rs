@@ -192,9 +192,10 @@ fn outages_with_recurrences_resolve_in_one_message() {
     let all = ["a", "b", "c"];
     let mut on_call =
         OnCall::new(by_incident(2), all.map(|name| watched(name, "a", 3, &[])).into());
-    for failing in [&all[..], &[], &all, &all[1..], &all[2..]] {
+    // A recurrence that lasts would get a key of its own.
+    for (failing, seconds) in [(&all[..], 8), (&[], 8), (&all, 5), (&all[1..], 1), (&all[2..], 2)] {
         on_call.break_(failing);
-        on_call.run(8);
+        on_call.run(seconds);
     }
 
     on_call.break_(&[]);

@@ -321,7 +321,7 @@ fn full_ledger_is_small() {
 #[test]
 fn worst_case_counts_an_outage_on_either_side_of_the_window_start() {
     // The window begins in the middle of a bucket. Each outage has 12,000 bad requests.
-    for (offset_us, is_estimated) in [(0, true), (-2 * MINUTE, true), (DAY, false)] {
+    for offset_us in [0, -2 * MINUTE, DAY] {
         let mut world = world_with(spec());
         world.pass(floor(world.time_us, HOUR) + HOUR + 7 * MINUTE - world.time_us);
         let from_us = world.time_us - 30 * DAY + offset_us;
@@ -333,7 +333,8 @@ fn worst_case_counts_an_outage_on_either_side_of_the_window_start() {
 
         let spent = slo::budget_spent_at_most(&world.state, "default", "web").expect("a budget");
         assert!((46_296..46_400).contains(&spent.ppm), "{offset_us}: {spent:?}");
-        assert_eq!(spent.is_estimated, is_estimated, "{offset_us}");
+        // The good events of the first bucket are uncertain too.
+        assert!(spent.is_estimated, "{offset_us}");
     }
 }
 

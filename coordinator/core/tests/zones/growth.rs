@@ -12,6 +12,8 @@ use crate::common::*;
 
 const DAYS: usize = 400;
 const HISTORY_SEGMENTS: u32 = 121;
+const LEDGERS: u32 = 8;
+const IDENTITIES: u32 = 1350;
 /// These tables of the archive fill until a file is written.
 const ARCHIVE_QUEUE: u32 = 1300;
 const ARCHIVE_SHELVES: u32 = 1301;
@@ -129,8 +131,9 @@ fn each_table_stops_growing() {
     growing.retain(|table| ![ARCHIVE_QUEUE, ARCHIVE_SHELVES].contains(table));
     let (_, waiting_bytes) = most(&days, ARCHIVE_QUEUE);
     assert!((1..1 << 20).contains(&waiting_bytes), "{waiting_bytes} bytes wait");
-    // The hourly history is kept for 800 days. `history.rs` tests its limits of age and size.
-    assert_eq!(growing, [HISTORY_SEGMENTS]);
+    // The hourly history is kept for 800 days, and deleted probes and SLOs stay in its reports.
+    // `history.rs` tests its limits of age and size.
+    assert_eq!(growing, [LEDGERS, HISTORY_SEGMENTS, IDENTITIES]);
     for (table, name, limit) in FILLED {
         let (rows, _) = most(&days, table);
         assert!((limit..=limit + 40).contains(&rows), "{rows} {name}");
