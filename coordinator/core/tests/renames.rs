@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use probity_core::alerting::incidents;
 use probity_core::history::{self, Selection, Tier};
 use probity_core::slo::periods;
 use probity_proto::v1::command::Op;
@@ -118,6 +119,84 @@ fn silence_follows_its_probe() {
         let episode = on_call.world.state.episodes.prefix(&new.replace('/', "/probe:")).next();
         assert!(episode.expect("an alert").held, "{new}");
     }
+}
+
+#[test]
+fn running_window_covers_its_probe_after_each_rename() {
+    let mut on_call = OnCall::new(to(&["pager"]), vec![watched("shop", "a", 10, &[])]);
+    let spec = MaintenanceSpec {
+        names: names(&["shop"]),
+        duration_us: 300 * S as u64,
+        suppress_notifications: true,
+        ..MaintenanceSpec::default()
+    };
+    on_call.world.put(vec![resource("Maintenance", "work", resource::Spec::Maintenance(spec))]);
+    on_call.break_(&["shop", "store", "till"]);
+    assert_eq!(on_call.run(60), Vec::<String>::new());
+
+    for (old, new) in [("default/shop", "store"), ("default/store", "till")] {
+        rename(&mut on_call.world, vec![(old, watched(new, "a", 10, &[]))]);
+        assert_eq!(on_call.run(60), Vec::<String>::new(), "{new}");
+    }
+
+    assert_eq!(on_call.run(300), ["pager firing till"]);
+}
+
+#[test]
+fn burn_alert_takes_the_service_of_its_renamed_slo() {
+    let mut resources = burning("shop", "page");
+    let mut new = Resource { name: "store".to_owned(), ..resources[1].clone() };
+    if let Some(resource::Spec::Slo(spec)) = &mut new.spec {
+        spec.probe = "store".to_owned();
+        spec.service = "store".to_owned();
+    }
+    resources.push(probe("shop", S));
+    let mut on_call = OnCall::new(to(&["pager"]), resources);
+    on_call.break_(&["shop"]);
+    on_call.run(80);
+
+    rename(&mut on_call.world, vec![("default/shop", probe("store", S)), ("default/shop", new)]);
+
+    let episode = on_call.world.state.episodes.prefix("default/store/").next().expect("an alert");
+    assert_eq!(episode.labels["service"], "store");
+}
+
+#[test]
+fn move_during_an_outage_counts_each_bad_run_once() {
+    let mut on_call = OnCall::new(to(&["pager"]), vec![watched("shop", "a", 10, &[])]);
+    on_call.break_(&["shop", "pay/store"]);
+    on_call.run(80);
+
+    rename(&mut on_call.world, vec![("default/shop", watched("pay/store", "a", 10, &[]))]);
+    on_call.run(20);
+    on_call.break_(&[]);
+    on_call.run(300);
+
+    let state = &on_call.world.state;
+    let copy = state.episodes.prefix("pay/").next().expect("the copy");
+    let whole = incidents::of_episode(state, copy);
+    let moved = whole.within(|namespace| namespace == "pay").expect("the moved part");
+    assert_eq!(whole.episodes().len(), 2);
+    let bad_runs = moved.outage(state).expect("an outage").bad_runs;
+    assert_eq!(whole.outage(state).expect("an outage").bad_runs, bad_runs);
+    assert_eq!(Vec::from_iter(whole.probe_outages(state).into_keys()), [("pay", "store")]);
+}
+
+#[test]
+fn resolved_incident_is_found_in_the_namespace_that_it_has_left() {
+    let mut on_call = OnCall::new(to(&["pager"]), vec![watched("shop", "a", 10, &[])]);
+    on_call.break_(&["shop"]);
+    on_call.run(80);
+    on_call.break_(&[]);
+    on_call.run(300);
+
+    rename(&mut on_call.world, vec![("default/shop", watched("pay/store", "a", 10, &[]))]);
+
+    let state = &on_call.world.state;
+    let number = incidents::all(state).into_keys().next().expect("an incident");
+    let found = incidents::find_moved(state, "default", number).expect("the moved incident");
+    assert_eq!(found.lead().namespace, "pay");
+    assert!(incidents::find_moved(state, "other", number).is_none());
 }
 
 /// One prober, and the files of the history.

@@ -185,7 +185,7 @@ fn speaker<'a>(state: &State, incident: &Incident<'a>) -> &'a EpisodeRecord {
 
 fn probes(state: &State, incident: &Incident<'_>) -> Vec<String> {
     let mut probes = Vec::new();
-    for episode in incident.episodes() {
+    for episode in incident.without_doubles() {
         let probe = news::probe_of(state, episode).map(|p| format!("{}/{p}", episode.namespace));
         if let Some(probe) = probe.filter(|probe| !probes.contains(probe)) {
             probes.push(probe);

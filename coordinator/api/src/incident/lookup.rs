@@ -36,7 +36,8 @@ pub(crate) type Render<T> = fn(&State, &Incident<'_>, &Asked) -> Option<T>;
 
 impl Asked {
     fn find<'a>(&self, state: &'a State) -> Option<Incident<'a>> {
-        let whole = incidents::find(state, &self.namespace, self.number)?;
+        let whole = incidents::find(state, &self.namespace, self.number)
+            .or_else(|| incidents::find_moved(state, &self.namespace, self.number))?;
         whole.within(|namespace| self.scope.may_read(namespace))
     }
 }

@@ -59,7 +59,7 @@ pub(crate) fn apply(
     let renamings = renames::admit(state, &change, &op.renames)?;
     // Probes whose checks must be updated, as (namespace, name).
     let mut probes = grants::give(state, command, op);
-    let renamed = renames::apply(state, command, &renamings);
+    let renamed = renames::apply(state, command, &op.put, &renamings);
     renamed.formers.values().flatten().for_each(|old| note_probe(old, &mut probes));
     let mut changes = delete(state, command, op, &mut probes);
     for new in &op.put {

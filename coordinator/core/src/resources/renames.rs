@@ -16,7 +16,7 @@ use prost::Message;
 use siphasher::sip::SipHasher13;
 
 use super::objective_sync::Names;
-use super::{pauses, renamed_checks};
+use super::{pauses, renamed_checks, windows};
 use crate::alerting::alerts;
 use crate::alerting::muting::silences;
 use crate::refusal::refused;
@@ -110,7 +110,12 @@ pub(super) struct Renamed {
 }
 
 /// Removes the old resources, and moves their records to the new names.
-pub(super) fn apply(state: &mut State, command: &Command, renamings: &[Renaming<'_>]) -> Renamed {
+pub(super) fn apply(
+    state: &mut State,
+    command: &Command,
+    put: &[Resource],
+    renamings: &[Renaming<'_>],
+) -> Renamed {
     let mut renamed = Renamed::default();
     for renaming in renamings.iter().copied() {
         let Renaming { from, to } = renaming;
@@ -124,6 +129,7 @@ pub(super) fn apply(state: &mut State, command: &Command, renamings: &[Renaming<
                 renamed.objectives.insert((to.namespace.clone(), name));
             }
         }
+        windows::follow_rename(state, renaming);
         history::archive::names::rename(state, renaming);
         silences::follow_rename(state, renaming);
         renamed.formers.insert(table_key(to), state.remove_resource(&table_key(from)));
@@ -132,6 +138,13 @@ pub(super) fn apply(state: &mut State, command: &Command, renamings: &[Renaming<
         audit::record_in(state, command, &from.namespace, "rename", &subject, &before, &after);
     }
     alerts::renames::follow(state, renamings);
+    for new in put {
+        if let Some(Spec::Slo(spec)) = &new.spec
+            && renamed.formers.contains_key(&resource_key(&new.kind, &new.namespace, &new.name))
+        {
+            alerts::renames::follow_service(state, new, &spec.service);
+        }
+    }
     renamed
 }
 

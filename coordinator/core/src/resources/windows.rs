@@ -20,6 +20,7 @@ use crate::checks::assign::SPOOL_AGE_US;
 use crate::fleet::{placement, rebalance};
 use crate::maintenance::{KIND, find, selects_any_of, spec_of};
 use crate::refusal::refused;
+use crate::state::renaming::Renaming;
 use crate::state::{Rule, State, audit, events, log_gap};
 use crate::table::{Record, path_key};
 
@@ -298,6 +299,29 @@ fn change_running(state: &mut State, window: MaintenanceWindowRecord, spec: &Mai
     let namespace = next.namespace.clone();
     put(state, next);
     take_effect(state, &namespace, &[&old, spec]);
+}
+
+/// Lets the windows that have begun cover a probe or an SLO under its new name too. The maintenance
+/// stays as it was applied, so applying it again changes nothing.
+pub(super) fn follow_rename(state: &mut State, renaming: Renaming<'_>) {
+    if renaming.leaves_namespace() {
+        return;
+    }
+    let Renaming { from, to } = renaming;
+    let has_old_name = |spec: &MaintenanceSpec| spec.names.contains(&from.name);
+    let all = state.maintenance_windows.prefix(&key::prefix(&[&from.namespace]));
+    let own = all.filter(|window| window.spec.as_ref().is_some_and(has_old_name));
+    for mut window in Vec::from_iter(own.cloned()) {
+        let applied = find(state, KIND, &window.namespace, &window.maintenance).and_then(spec_of);
+        let Some(spec) = &mut window.spec else { continue };
+        if !applied.is_some_and(has_old_name) {
+            spec.names.retain(|name| *name != from.name);
+        }
+        if !spec.names.contains(&to.name) {
+            spec.names.push(to.name.clone());
+        }
+        put(state, window);
+    }
 }
 
 fn remove_planned(state: &mut State, namespace: &str, name: &str) {

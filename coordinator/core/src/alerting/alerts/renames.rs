@@ -21,6 +21,9 @@ use crate::state::episode_index::Naming;
 use crate::state::renaming::Renaming;
 use crate::table::{Key, Record, pair_prefix, path_key};
 
+/// An episode remembers its ids of this many moves.
+const FORMER_IDS_MAX: usize = 20;
+
 /// The new id of each moved episode, by its old id.
 type Ids = BTreeMap<String, String>;
 
@@ -45,6 +48,25 @@ pub(crate) fn follow(state: &mut State, renamings: &[Renaming<'_>]) {
             event.episode.clone_from(id);
         }
     });
+}
+
+/// Gives the episodes of a renamed SLO its new service, by which messages name it. The service of
+/// a probe's own SLO is the probe's name.
+pub(crate) fn follow_service(state: &mut State, slo: &Resource, service: &str) {
+    let own = crate::state::resource_change::resource_key_of(slo);
+    let same = Renaming { from: &own, to: &own };
+    let prefixes = same.prefixes();
+    let all = prefixes.iter().flat_map(|prefix| state.episodes.prefix(prefix));
+    let moved = all.filter(|e| !e.is_left_behind && same.has_source(e.source()));
+    for id in Vec::from_iter(moved.map(Record::key)) {
+        permit::reindex(state, &id, |episode| {
+            let Some(label) = episode.labels.get_mut("service") else { return };
+            let old = std::mem::replace(label, service.to_owned());
+            if let Some(burn) = burn_of(episode).filter(|burn| burn.service == old) {
+                service.clone_into(&mut burn.service);
+            }
+        });
+    }
 }
 
 fn is_of_slo(state: &State, outage: &OutageRecord, subject: &OutageSubject) -> bool {
@@ -161,13 +183,13 @@ fn move_episodes(state: &mut State, renaming: Renaming<'_>, ids: &mut Ids) {
             new.id = id_of(&new);
             new.predecessor.clone_from(&old.id);
             new.timeline.truncate(1);
-            enter_namespace(&mut new);
+            enter_namespace(&mut new, &old.id);
         } else {
             for row in &rows {
                 state.outbox.remove(&row.key());
             }
             permit::remove(state, &old.id);
-            enter_namespace(&mut new);
+            enter_namespace(&mut new, &old.id);
         }
         state.current.recheck_source(&new.namespace, &new.slo);
         ids.insert(old.id, new.id.clone());
@@ -181,7 +203,11 @@ fn awaits_resolve(row: &OutboxRecord) -> bool {
 }
 
 /// Makes an episode news for the receivers of its new namespace, unless it has resolved.
-fn enter_namespace(episode: &mut EpisodeRecord) {
+fn enter_namespace(episode: &mut EpisodeRecord, old_id: &str) {
+    if episode.former_ids.len() >= FORMER_IDS_MAX {
+        episode.former_ids.remove(0);
+    }
+    episode.former_ids.push(old_id.to_owned());
     episode.first_identity = None;
     if let Some(moved) = episode.moved_subject.take()
         && let Some(burn) = burn_of(episode)

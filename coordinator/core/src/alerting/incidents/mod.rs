@@ -15,4 +15,4 @@ pub(crate) mod topics;
 mod view;
 
 pub use crate::alerting::conditions::dependencies;
-pub use view::{Incident, all, current_number, find, of_episode, own_number};
+pub use view::{Incident, all, current_number, find, find_moved, of_episode, own_number};

@@ -50,6 +50,16 @@ pub fn find<'a>(state: &'a State, namespace: &str, number: u64) -> Option<Incide
     episodes.find(is_meant).map(|episode| of_episode(state, episode))
 }
 
+/// Like [`find`], for an episode that has moved out of `namespace`. Delivered links still name it.
+pub fn find_moved<'a>(state: &'a State, namespace: &str, number: u64) -> Option<Incident<'a>> {
+    let prefix = key::prefix(&[namespace]);
+    let is_meant = |e: &&EpisodeRecord| {
+        (e.number == number || own_number(e) == number)
+            && e.former_ids.iter().any(|id| id.starts_with(prefix.as_str()))
+    };
+    state.episodes.iter().find(is_meant).map(|episode| of_episode(state, episode))
+}
+
 impl<'a> Incident<'a> {
     fn of(number: u64, mut episodes: Vec<&'a EpisodeRecord>) -> Incident<'a> {
         episodes.sort_unstable_by_key(|e| {
@@ -84,6 +94,11 @@ impl<'a> Incident<'a> {
     /// All episodes: the leading one first, then the others by age.
     pub fn episodes(&self) -> &[&'a EpisodeRecord] {
         &self.episodes
+    }
+
+    /// All episodes, but only the copy of one that a move has left behind.
+    pub fn without_doubles(&self) -> Vec<&'a EpisodeRecord> {
+        outage::without_doubles(&self.episodes)
     }
 
     /// The episodes that began in this incident.
@@ -140,7 +155,7 @@ impl<'a> Incident<'a> {
     /// The outage of each probe, by namespace and name. A cause can end before its consequences.
     pub fn probe_outages(&self, state: &'a State) -> BTreeMap<(&'a str, &'a str), Outage> {
         let mut by_probe: BTreeMap<_, Vec<&EpisodeRecord>> = BTreeMap::new();
-        for episode in self.current() {
+        for episode in outage::without_doubles(&Vec::from_iter(self.current())) {
             if let Some(probe) = definitions::probe_of(state, episode) {
                 by_probe.entry((episode.namespace.as_str(), probe)).or_default().push(episode);
             }

@@ -35,6 +35,7 @@ pub fn of(state: &State, episode: &EpisodeRecord) -> Option<Outage> {
 
 /// Returns what happened during several episodes, such as those of an incident.
 pub fn of_all(state: &State, episodes: &[&EpisodeRecord]) -> Story {
+    let episodes = without_doubles(episodes);
     let own = episodes.iter().filter(|episode| episode.continued_in == 0);
     let mut whole = Story::default();
     for episode in own {
@@ -50,6 +51,15 @@ pub fn of_all(state: &State, episodes: &[&EpisodeRecord]) -> Story {
         whole.add_later_part(story(state, episode).unwrap_or_default());
     }
     whole
+}
+
+/// Leaves out each episode that a move has left behind, if its copy is among the others.
+pub(crate) fn without_doubles<'a>(episodes: &[&'a EpisodeRecord]) -> Vec<&'a EpisodeRecord> {
+    let mut copied: BTreeSet<&String> = BTreeSet::new();
+    for episode in episodes {
+        copied.extend(episode.former_ids.iter().filter(|id| **id != episode.id));
+    }
+    episodes.iter().copied().filter(|e| !(e.is_left_behind && copied.contains(&e.id))).collect()
 }
 
 /// Returns what happened during an episode.
