@@ -6,7 +6,7 @@
 use probity_proto::ResourceKind as Kind;
 use probity_proto::credentials::{self, Scope, has_key, is_secret_name};
 use probity_proto::secret_refs::{is_credential, is_credential_name};
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 const HIDDEN: &str = "(hidden)";
 /// The text that replaces the path of a receiver's URL.
@@ -38,6 +38,18 @@ pub fn has_hidden_part(text: &str) -> bool {
 pub fn is_secret_command(path: &str, value: &Value) -> bool {
     let field = path.rsplit('.').next().unwrap_or_default();
     value.as_array().is_some_and(|items| hidden_command(field, items).is_some_and(|h| h != *items))
+}
+
+/// Whether a value is an assertion that expects a credential. That cannot be shown alone either.
+pub fn is_secret_assertion(value: &Value) -> bool {
+    value.as_object().is_some_and(|fields| {
+        has_secret_subject(fields) && EXPECTED.iter().any(|field| fields.contains_key(*field))
+    })
+}
+
+fn has_secret_subject(assertion: &Map<String, Value>) -> bool {
+    let subject = assertion.get("jsonPath").or(assertion.get("name"));
+    subject.and_then(Value::as_str).is_some_and(is_secret_name)
 }
 
 /// The arguments without their credentials. `None`: the field does not hold a command.
@@ -73,8 +85,7 @@ fn hide_below<'v>(kind: Kind, keys: &mut Vec<&'v str>, value: &'v mut Value) {
             }
         }
         Value::Object(fields) => {
-            let subject = fields.get("jsonPath").or(fields.get("name")).and_then(Value::as_str);
-            let expects_credential = subject.is_some_and(is_secret_name);
+            let expects_credential = has_secret_subject(fields);
             for (key, field) in fields {
                 if expects_credential && EXPECTED.contains(&key.as_str()) && field.is_string() {
                     *field = HIDDEN.into();

@@ -110,6 +110,10 @@ impl<'t> Name<'t> {
         if !is_secret_name(self.text) && !is_secret_name(self.text.strip_suffix('s')?) {
             return None;
         }
+        // A validation error lists sentences, as in `"password": ["is too short"]`.
+        if quoted(items, quote).contains(' ') {
+            return None;
+        }
         let items = until(items, &[']']).trim_end();
         Some(items.strip_suffix(quote).unwrap_or(items))
     }

@@ -163,7 +163,9 @@ fn compare(kind: Kind, path: &str, sides: [Option<&Value>; 2], found: &mut Vec<C
         for index in 0..old.len().max(new.len()) {
             compare(kind, &format!("{path}[{index}]"), [old.get(index), new.get(index)], found);
         }
-    } else if values.iter().all(|value| value.is_object() || value.is_null()) {
+    } else if values.iter().all(|value| value.is_object() || value.is_null())
+        && !values.into_iter().any(hidden_fields::is_secret_assertion)
+    {
         let keys = values.into_iter().filter_map(Value::as_object).flat_map(|all| all.keys());
         for key in BTreeSet::from_iter(keys) {
             let below = if path.is_empty() { key.clone() } else { format!("{path}.{key}") };
