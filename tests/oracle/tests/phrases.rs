@@ -210,8 +210,14 @@ pub(crate) const PHRASES_OF_REPORTS: &[(&str, &[Meaning])] = &[
 ];
 
 /// A line with one of these is about Probity itself, and so is a document with such a headline.
-pub(crate) const OTHER_TOPICS: [&str; 5] =
-    ["does not count for", "missing data", "notice about", "problem with probers", "fleet:"];
+pub(crate) const OTHER_TOPICS: [&str; 6] = [
+    "does not count for",
+    "missing data",
+    "notice about",
+    "problem with probers",
+    "fleet:",
+    "Scheduled maintenance of",
+];
 /// With one of these words, the times of a text can belong to any probe of its incident.
 pub(crate) const SEVERAL_PROBES: [&str; 6] =
     ["also", "includes", "together", "affected", "sites", "services"];

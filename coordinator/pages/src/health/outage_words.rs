@@ -73,8 +73,7 @@ pub(crate) fn aftermath(subject: &str, outage: &Outage, now: Now<'_>) -> Option<
             Some(format!("{subject} is recovering: {since}."))
         }
         OutageState::Unknown if outage.recovered_at.is_some() => Some(format!(
-            "{subject} recovered at {end}, after a problem of {length}, but its state is not \
-             known now."
+            "{subject} had a problem of {length} until {end}, and its state is not known now."
         )),
         OutageState::Unknown => {
             let what = outage.describe_kind();
