@@ -9,7 +9,7 @@ use probity_core::State;
 use probity_core::alerting::failure::HasFailure;
 use probity_core::alerting::incidents::Incident;
 use probity_core::alerting::outage::{self, Kind, Status};
-use probity_core::alerting::{news, words};
+use probity_core::alerting::{news, open, words};
 use probity_proto::alert_source::{AlertSource, HasSource};
 use probity_proto::v1::EpisodeRecord;
 
@@ -87,7 +87,7 @@ fn object(state: &State, incident: &Incident<'_>, alerts_max: usize) -> Object<w
         outage: outage.map(evidence::outage),
         opened_at: timestamp(incident.opened_at_us()),
         resolved_at: resolved_at_us.map(timestamp),
-        closes_at: closes_at(state, incident),
+        closes_at: outage.and_then(|outage| closes_at(state, incident, outage.status)),
         acknowledged: incident.acknowledgement().map(alerts::acknowledgement),
         held_by: alerts::incident_held_by(state, incident),
         alert_count: incident.episodes().len(),
@@ -97,11 +97,14 @@ fn object(state: &State, incident: &Incident<'_>, alerts_max: usize) -> Object<w
     })
 }
 
-/// An incident closes with the last of its alerts.
-fn closes_at(state: &State, incident: &Incident<'_>) -> Option<jiff::Timestamp> {
-    let open = incident.current().filter(|episode| !episode.is_over());
-    let ends: Vec<_> = open.map(|e| alerts::closes_at(state, e)).collect::<Option<_>>()?;
-    ends.into_iter().max()
+/// An incident closes with the last of its alerts. `status` is that of its whole outage.
+fn closes_at(state: &State, incident: &Incident<'_>, status: Status) -> Option<jiff::Timestamp> {
+    if !matches!(status, Status::Recovered { .. } | Status::Ended) {
+        return None;
+    }
+    let episodes = incident.current().filter(|episode| !episode.is_over());
+    let ends_us: Vec<_> = episodes.map(|e| open::closes_at_us(state, e)).collect::<Option<_>>()?;
+    ends_us.into_iter().max().map(timestamp)
 }
 
 /// The headline stands beside the length of the whole incident, so it mentions the other targets
