@@ -14,6 +14,8 @@ use serde_json::{Value, json};
 /// Errors that a JSON Schema cannot find, because they concern what is inside a text, or how
 /// several values relate. The schema may accept a document that has only these.
 const BEYOND_SCHEMA: &[&str] = &[
+    // The schema accepts any value in the fields that a server sets.
+    "this is a viewer's copy",
     // The target can stand in `target`, in `targets` or in the section of the kind.
     "invalid URL \"\"",
     "invalid address \"\"",
