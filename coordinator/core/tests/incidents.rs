@@ -159,7 +159,9 @@ fn cause_keeps_its_own_length_beside_the_longer_outage_of_its_dependant() {
         on_call.run(10);
     }
     let state = &on_call.world.state;
-    let outages = incidents::find(state, "default", 1).expect("an incident").probe_outages(state);
-    let lengths = ["db", "web"].map(|probe| outages[&("default", probe)].length_text());
+    let incident = incidents::find(state, "default", 1).expect("an incident");
+    let summary = incidents::Summary::of(state, &incident);
+    let outages = ["db", "web"].map(|probe| summary.outage_of_probe(("default", probe)));
+    let lengths = outages.map(|outage| outage.expect("an outage").length_text());
     assert_eq!(lengths, ["10 s", "30 s"]);
 }

@@ -184,7 +184,9 @@ fn resolve_of_a_cause_names_what_still_fails() {
 
     let state = &on_call.world.state;
     let db = state.episodes.iter().find(|episode| episode.slo == "probe:db").expect("an episode");
-    assert_eq!(words::still_failing(state, db).as_deref(), Some("web"));
+    let mut failing = words::StillFailing::new(state, db);
+    while !failing.read(state, || false) {}
+    assert_eq!(failing.text().as_deref(), Some("web"));
 }
 
 #[test]

@@ -179,7 +179,7 @@ fn move_during_an_outage_counts_each_bad_run_once() {
     assert_eq!(whole.episodes().len(), 2);
     let bad_runs = moved.outage(state).expect("an outage").bad_runs;
     assert_eq!(whole.outage(state).expect("an outage").bad_runs, bad_runs);
-    assert_eq!(Vec::from_iter(whole.probe_outages(state).into_keys()), [("pay", "store")]);
+    assert_eq!(incidents::Summary::of(state, &whole).failed_probes(), [("pay", "store")]);
 }
 
 #[test]

@@ -6,8 +6,9 @@ use std::sync::Arc;
 
 use probity_coordinator_api::TimeSlice;
 use probity_core::State;
+use probity_core::alerting::senders;
+use probity_core::alerting::words::StillFailing;
 use probity_core::alerting::words::extent::Counter;
-use probity_core::alerting::{senders, words};
 use probity_proto::v1::{MemberRecord, Notice, OutboxRecord};
 
 use super::extents::Extents;
@@ -39,6 +40,9 @@ pub(super) struct Assembly {
     /// What is read of the first of these.
     parts: Vec<Part>,
     counter: Option<Counter>,
+    failing: Option<StillFailing>,
+    /// The incidents of these parts that `failing` has had.
+    examined: BTreeSet<u64>,
     /// One for each finished batch. `None` if all its rows have changed since they were chosen.
     pub(super) messages: Vec<Option<Outgoing>>,
 }
@@ -46,7 +50,16 @@ pub(super) struct Assembly {
 impl Assembly {
     pub(super) fn new(batches: Vec<Batch>, links: Arc<LinkConfig>, extents: Extents) -> Assembly {
         let batches = batches.into_iter().map(Vec::into_iter).collect();
-        Assembly { links, extents, batches, parts: Vec::new(), counter: None, messages: Vec::new() }
+        Assembly {
+            links,
+            extents,
+            batches,
+            parts: Vec::new(),
+            counter: None,
+            failing: None,
+            examined: BTreeSet::new(),
+            messages: Vec::new(),
+        }
     }
 
     /// Reads until the time slice ends. Returns whether all messages are finished.
@@ -54,9 +67,12 @@ impl Assembly {
         while let Some(batch) = self.batches.front_mut() {
             if let Some(dues) = batch.next() {
                 self.parts.extend(notifications::part(state, dues, &self.links));
-            } else if self.count_page(state, turn) {
+            } else if self.name_failing(state, turn) && self.count_page(state, turn) {
                 self.batches.pop_front();
-                let message = message(state, std::mem::take(&mut self.parts));
+                self.examined.clear();
+                let mut parts = std::mem::take(&mut self.parts).into_iter();
+                let message =
+                    parts.next().map(|first| Notification { first, more: parts.collect() });
                 self.messages.push(message.map(|message| Outgoing::new(state, message)));
             }
             if !turn.has_time() {
@@ -64,6 +80,28 @@ impl Assembly {
             }
         }
         self.batches.is_empty()
+    }
+
+    /// Adds to a resolve for people what still fails in the first of its incidents that has any
+    /// failure. Returns whether that is finished.
+    fn name_failing(&mut self, state: &State, turn: &TimeSlice) -> bool {
+        if self.parts.first().is_none_or(|first| first.lead.words.still_failing.is_some()) {
+            return true;
+        }
+        if self.failing.is_none() {
+            let leads = self.parts.iter().map(|part| &part.lead);
+            let mut resolves = leads.filter(|lead| lead.row.resolved && lead.row.group != 0);
+            let next = resolves.find(|lead| self.examined.insert(lead.episode.incident));
+            self.failing = next.map(|lead| StillFailing::new(state, &lead.episode));
+        }
+        let Some(failing) = &mut self.failing else { return true };
+        if failing.read(state, || turn.has_time()) {
+            let mut names = failing.text();
+            names.iter_mut().for_each(hide_credentials);
+            self.parts[0].lead.words.still_failing = names;
+            self.failing = None;
+        }
+        false
     }
 
     /// Gives a message to people the extent of its page. Returns whether that is finished.
@@ -90,18 +128,4 @@ impl Assembly {
         words.extent = extent;
         true
     }
-}
-
-/// Joins the parts. A resolve to people also says what still fails in its incidents.
-fn message(state: &State, parts: Vec<Part>) -> Option<Notification> {
-    let mut seen = BTreeSet::new();
-    let leads = parts.iter().map(|part| &part.lead);
-    let resolves = leads.filter(|lead| lead.row.resolved && lead.row.group != 0);
-    let mut firsts = resolves.filter(|lead| seen.insert(lead.episode.incident));
-    let mut names = firsts.find_map(|lead| words::still_failing(state, &lead.episode));
-    names.iter_mut().for_each(hide_credentials);
-    let mut parts = parts.into_iter();
-    let mut first = parts.next()?;
-    first.lead.words.still_failing = names;
-    Some(Notification { first, more: parts.collect() })
 }

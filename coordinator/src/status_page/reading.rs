@@ -9,8 +9,7 @@ use probity_coordinator_api as api;
 use probity_coordinator_api::zones::names;
 use probity_coordinator_node::dates;
 use probity_coordinator_node::{Live, Node, ProposeError};
-use probity_core::alerting::incidents::{self, Incident};
-use probity_core::alerting::outage::{self, Status};
+use probity_core::alerting::incidents::{self, Incident, Summary};
 use probity_core::{State, maintenance, news, resource_key};
 use probity_pages::public::{
     News, NewsDesk, NewsEditor, NewsSubject, PlannedWork, PublicStatus, Service, ServiceOutage,
@@ -136,16 +135,10 @@ fn public_word(state: &HealthState) -> ServiceState {
     }
 }
 
-fn is_over(status: Status) -> bool {
-    match status {
-        Status::Recovered { .. } | Status::Ended => true,
-        Status::Failing | Status::Unknown => false,
-    }
-}
-
 /// Whether users still notice an incident. Its alerts can fire for hours after that.
 fn goes_on(state: &State, incident: &Incident<'_>) -> bool {
-    incident.resolved_at_us().is_none() && incident.outage(state).is_none_or(|o| !is_over(o.status))
+    incident.resolved_at_us().is_none()
+        && incident.outage(state).is_none_or(|o| !o.status.is_over())
 }
 
 /// The probes whose news about an incident are current. Failures that only began together end by
@@ -155,8 +148,9 @@ fn failing_probes<'a>(state: &'a State, incident: &Incident<'a>) -> BTreeSet<Opt
         return BTreeSet::new();
     }
     let has_consequences = incident.current().any(|episode| episode.is_consequence);
+    let summary = Summary::of(state, incident);
     let fails = |e: &&EpisodeRecord| {
-        has_consequences || outage::of(state, e).is_none_or(|outage| !is_over(outage.status))
+        has_consequences || summary.outage_of(e).is_none_or(|outage| !outage.status.is_over())
     };
     incident.own().filter(fails).map(|episode| news::probe_of(state, episode)).collect()
 }
@@ -207,7 +201,11 @@ fn piece(record: &NewsRecord, service: &str, is_current: bool) -> News {
 fn all_news(state: &State, page: &Page) -> Vec<News> {
     // A news item names one of the episodes of its incident.
     let mut known = BTreeMap::new();
+    let named = BTreeSet::from_iter(state.news.iter().map(|record| record.incident));
     for (number, incident) in incidents::all(state) {
+        if !incident.own().any(|episode| named.contains(&episode.number)) {
+            continue;
+        }
         let failing = failing_probes(state, &incident);
         let is_current = |episode| failing.contains(&news::probe_of(state, episode));
         known.extend(incident.own().map(|episode| (episode.number, (number, is_current(episode)))));

@@ -440,3 +440,20 @@ fn headline_of_an_incident_counts_the_failed_targets() {
     let headline = crate::incident::incidents::listed(&lab.state, incident).status.headline;
     assert!(headline.ends_with(" is down; the incident includes 2 more targets"), "{headline}");
 }
+
+#[test]
+fn storm_has_its_whole_outage_although_only_some_alerts_are_built() {
+    let keys = Vec::from_iter((0..120).map(|n| format!("t{n}")));
+    let mut lab = Lab::new(&["eu", "us"], &Vec::from_iter(keys.iter().map(String::as_str)));
+    lab.run("....xxxxxx", "");
+
+    let all = probity_core::alerting::incidents::all(&lab.state);
+    let incident = all.values().next().expect("an incident");
+    let summary = probity_core::alerting::incidents::Summary::of(&lab.state, incident);
+
+    let built = incident.episodes().iter().filter(|episode| summary.outage_of(episode).is_some());
+    assert_eq!((built.count(), incident.episodes().len()), (100, 120));
+    let outage = crate::incident::incidents::listed(&lab.state, incident).status.outage;
+    let outage = outage.expect("an outage");
+    assert_eq!((outage.state, outage.bad_runs), (wire::OutageState::Failing, 120 * 12));
+}

@@ -1,19 +1,19 @@
 //! Converts incidents to the objects of the read API. An incident can span namespaces, and a reader
 //! gets only the part that the reader may see.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use probity_api::{self as wire, Object};
 use probity_coordinator_node::ProposeError;
 use probity_core::State;
 use probity_core::alerting::failure::HasFailure;
-use probity_core::alerting::incidents::Incident;
-use probity_core::alerting::outage::{self, Kind, Status};
+use probity_core::alerting::incidents::{Incident, Summary};
+use probity_core::alerting::outage::Status;
 use probity_core::alerting::{news, open, words};
 use probity_proto::alert_source::{AlertSource, HasSource};
 use probity_proto::v1::EpisodeRecord;
 
-use super::lookup::{self, Asked};
+use super::lookup::{self, Asked, Found};
 use super::timeline;
 use crate::alerting::alerts;
 use crate::health::evidence;
@@ -30,7 +30,10 @@ const ALERTS_MAX: usize = 100;
 
 /// An incident as an item of a list.
 pub(crate) fn listed(state: &State, incident: &Incident<'_>) -> Object<wire::Incident> {
-    object(state, incident, LISTED_ALERTS_MAX)
+    let mut object = without_alerts(state, &Summary::of(state, incident));
+    let shown = shown_alerts(incident).take(LISTED_ALERTS_MAX);
+    object.status.alerts = shown.map(|episode| alerts::episode(state, episode)).collect();
+    object
 }
 
 /// Reads one incident, with its timeline.
@@ -38,34 +41,48 @@ pub(crate) async fn find(
     node: &impl StateReader,
     asked: Asked,
 ) -> Result<Result<Object<wire::Incident>, ViewError>, ProposeError> {
-    let found = lookup::read(node, asked, |state, incident, _| Some(in_full(state, incident)));
-    Ok(found.await?.map(|(mut object, notes)| {
+    let render = |state: &State, incident: &Incident<'_>, _: &Asked| {
+        Some(in_full(state, &Summary::of(state, incident)))
+    };
+    let found = lookup::read(node, asked, render).await?;
+    Ok(found.map(|Found { shown: mut object, alerts, notes }| {
+        object.status.alerts = alerts;
         timeline::add_notes(&mut object.status.timeline, &notes);
         object
     }))
 }
 
-/// An incident with its timeline.
-pub(crate) fn in_full(state: &State, incident: &Incident<'_>) -> Object<wire::Incident> {
-    let mut object = object(state, incident, ALERTS_MAX);
-    object.status.timeline = timeline::of(state, incident);
-    object
+/// An incident with its timeline, and the episodes for its `alerts`, which `lookup.rs` converts.
+pub(super) fn in_full(
+    state: &State,
+    summary: &Summary<'_>,
+) -> (Object<wire::Incident>, Vec<EpisodeRecord>) {
+    let mut object = without_alerts(state, summary);
+    object.status.timeline = timeline::of(state, summary);
+    (object, shown_alerts(summary.incident).take(ALERTS_MAX).cloned().collect())
 }
 
-fn object(state: &State, incident: &Incident<'_>, alerts_max: usize) -> Object<wire::Incident> {
-    let lead = incident.lead();
+/// The leading alert, then the open ones, then the others.
+fn shown_alerts<'a>(incident: &Incident<'a>) -> std::vec::IntoIter<&'a EpisodeRecord> {
     let mut shown = incident.episodes().to_vec();
     shown[1..].sort_by_key(|episode| episode.resolved_at_us != 0);
-    shown.truncate(alerts_max);
+    shown.into_iter()
+}
+
+fn without_alerts<'a>(state: &'a State, summary: &Summary<'a>) -> Object<wire::Incident> {
+    let incident = summary.incident;
+    let lead = incident.lead();
     let resolved_at_us = incident.resolved_at_us();
     let probes = probes(state, incident);
-    let outages = if probes.len() > 1 { incident.probe_outages(state) } else { BTreeMap::new() };
-    let of_probe = |((namespace, name), outage): ((&str, &str), _)| {
-        (format!("{namespace}/{name}"), evidence::outage(outage))
+    let several = if probes.len() > 1 { &probes[..] } else { &[] };
+    let of_probe = |&(namespace, name): &(&'a str, &'a str)| {
+        let outage = summary.outage_of_probe((namespace, name))?;
+        Some((format!("{namespace}/{name}"), evidence::outage(outage)))
     };
-    let outage = incident.outage(state);
+    let failed = if several.is_empty() { Vec::new() } else { summary.failed_probes() };
+    let outage = summary.story.outage();
     let numbers = outage.and_then(|outage| outage.kind_text()).map(|text| format!("; {text}"));
-    let [headline, display_headline] = headlines(state, incident, outages.keys().copied())
+    let [headline, display_headline] = headlines(state, summary, &failed)
         .map(|headline| headline + numbers.as_deref().unwrap_or_default());
     named("Incident", &lead.namespace, &incident.number().to_string()).with(wire::Incident {
         number: incident.number(),
@@ -78,12 +95,8 @@ fn object(state: &State, incident: &Incident<'_>, alerts_max: usize) -> Object<w
         headline,
         severity: incident.worst().severity_text().to_owned(),
         service: incident.own().find_map(|e| e.labels.get("service")).cloned(),
-        probe_outages: outages
-            .into_iter()
-            .filter(|((namespace, name), _)| probes.contains(&format!("{namespace}/{name}")))
-            .map(of_probe)
-            .collect(),
-        probes,
+        probe_outages: several.iter().filter_map(of_probe).collect(),
+        probes: probes.iter().map(|(namespace, name)| format!("{namespace}/{name}")).collect(),
         outage: outage.map(evidence::outage),
         opened_at: timestamp(incident.opened_at_us()),
         resolved_at: resolved_at_us.map(timestamp),
@@ -92,14 +105,14 @@ fn object(state: &State, incident: &Incident<'_>, alerts_max: usize) -> Object<w
         held_by: alerts::incident_held_by(state, incident),
         alert_count: incident.episodes().len(),
         open_alert_count: incident.open().count(),
-        alerts: shown.into_iter().map(|episode| alerts::episode(state, episode)).collect(),
+        alerts: Vec::new(),
         timeline: Vec::new(),
     })
 }
 
 /// An incident closes with the last of its alerts. `status` is that of its whole outage.
 fn closes_at(state: &State, incident: &Incident<'_>, status: Status) -> Option<jiff::Timestamp> {
-    if !matches!(status, Status::Recovered { .. } | Status::Ended) {
+    if !status.is_over() {
         return None;
     }
     let episodes = incident.current().filter(|episode| !episode.is_over());
@@ -109,15 +122,11 @@ fn closes_at(state: &State, incident: &Incident<'_>, status: Status) -> Option<j
 
 /// The headline stands beside the length of the whole incident, so it mentions the other targets
 /// and probes. Returns it with the names of the probes, and with their display names.
-fn headlines<'a>(
-    state: &State,
-    incident: &Incident<'_>,
-    failed: impl Iterator<Item = (&'a str, &'a str)>,
-) -> [String; 2] {
-    let speaker = speaker(state, incident);
-    let own = news::probe_of(state, speaker).map(|probe| (speaker.namespace.as_str(), probe));
-    let others = Vec::from_iter(failed.filter(|probe| Some(*probe) != own));
-    let targets = other_targets(incident, speaker);
+fn headlines(state: &State, summary: &Summary<'_>, failed: &[(&str, &str)]) -> [String; 2] {
+    let main = summary.main_alert();
+    let own = news::probe_of(state, main).map(|probe| (main.namespace.as_str(), probe));
+    let others = Vec::from_iter(failed.iter().copied().filter(|probe| Some(*probe) != own));
+    let targets = other_targets(summary.incident, main);
     let write = |episode: &EpisodeRecord, name: &dyn Fn(&str, &str) -> String| {
         let mut headline = words::of(state, episode).headline;
         // An SLO's alert names its service, which can have several probes.
@@ -140,18 +149,18 @@ fn headlines<'a>(
         headline
     };
     [
-        write(speaker, &|_, probe| probe.to_owned()),
-        write(&with_display_name(state, speaker), &|of, probe| shown_name(state, of, probe)),
+        write(main, &|_, probe| probe.to_owned()),
+        write(&with_display_name(state, main), &|of, probe| shown_name(state, of, probe)),
     ]
 }
 
-/// Counts the other targets of the speaker's probe that have bad runs: `119 more targets`.
-fn other_targets(incident: &Incident<'_>, speaker: &EpisodeRecord) -> Option<String> {
-    let AlertSource::Probe { probe: own, target: named } = speaker.source() else { return None };
+/// Counts the other targets of the main alert's probe that have bad runs: `119 more targets`.
+fn other_targets(incident: &Incident<'_>, main: &EpisodeRecord) -> Option<String> {
+    let AlertSource::Probe { probe: own, target: named } = main.source() else { return None };
     let mut targets = BTreeSet::new();
     for episode in incident.current().filter(|episode| episode.outage.is_some()) {
         if let AlertSource::Probe { probe, target } = episode.source()
-            && episode.namespace == speaker.namespace
+            && episode.namespace == main.namespace
             && probe == own
             && target != named
         {
@@ -165,37 +174,12 @@ fn other_targets(incident: &Incident<'_>, speaker: &EpisodeRecord) -> Option<Str
     }
 }
 
-/// The alert whose words describe the incident: the leading one, unless others have outlasted it.
-/// Failed runs matter more than slow ones.
-fn speaker<'a>(state: &State, incident: &Incident<'a>) -> &'a EpisodeRecord {
-    let open = incident.open().min_by_key(|e| {
-        let failing = outage::of(state, e).filter(|outage| outage.status == Status::Failing);
-        let is_slow = failing.is_some_and(|outage| outage.kind == Kind::Slow);
-        let is_lead = e.number == incident.lead().number;
-        (failing.is_none(), is_slow, !is_lead, !e.labels.contains_key("probe"))
-    });
-    if let Some(open) = open {
-        return open;
-    }
-    let kind = |episode: &EpisodeRecord| outage::of(state, episode).map(|outage| outage.kind);
-    let first = incident.current().next().unwrap_or(incident.lead());
-    if kind(first) != Some(Kind::Slow) {
-        return first;
-    }
-    let mut causes = incident.current().filter(|episode| !episode.is_consequence);
-    causes.find(|episode| kind(episode).is_some_and(|kind| kind != Kind::Slow)).unwrap_or(first)
-}
-
-fn probes(state: &State, incident: &Incident<'_>) -> Vec<String> {
-    let mut probes = Vec::new();
-    for episode in incident.without_doubles() {
-        let probe = news::probe_of(state, episode).map(|p| format!("{}/{p}", episode.namespace));
-        if let Some(probe) = probe.filter(|probe| !probes.contains(probe)) {
-            probes.push(probe);
-        }
-        if probes.len() == ALERTS_MAX {
-            break;
-        }
-    }
-    probes
+/// The namespace and the name of the first probes.
+fn probes<'a>(state: &'a State, incident: &Incident<'a>) -> Vec<(&'a str, &'a str)> {
+    let all = incident
+        .without_doubles()
+        .into_iter()
+        .filter_map(|episode| Some((episode.namespace.as_str(), news::probe_of(state, episode)?)));
+    let mut seen = BTreeSet::new();
+    all.filter(|probe| seen.insert(*probe)).take(ALERTS_MAX).collect()
 }

@@ -2,5 +2,6 @@
 
 pub(crate) mod incidents;
 pub(crate) mod lookup;
+pub(crate) mod packer;
 pub(crate) mod page_data;
 mod timeline;

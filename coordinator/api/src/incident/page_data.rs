@@ -7,14 +7,13 @@ use probity_api::{self as wire, Episode, Object};
 use probity_coordinator_node::{Node, ProposeError};
 use probity_core::State;
 use probity_core::alerting::failure::HasFailure;
-use probity_core::alerting::outage::{self, Status};
 use probity_core::alerting::{incidents, news};
 use probity_pages::Affected;
 use probity_proto::alert_source::{AlertSource, HasSource};
 use probity_proto::v1::EpisodeRecord;
 
 use super::incidents::in_full;
-use super::lookup::{self, Asked};
+use super::lookup::{self, Asked, Found};
 use super::timeline;
 use crate::alerting::alerts;
 use crate::read::error::ViewError;
@@ -33,7 +32,7 @@ pub struct Incident {
     pub whole: Object<wire::Incident>,
     /// The episode whose number was asked for.
     pub asked: EpisodeRecord,
-    /// The alert that the page is about: the first one that is still failing, or else open.
+    /// The alert that the page is about: the one whose words are in the headline.
     pub main: Object<Episode>,
     /// The name of the probe of `main`.
     pub probe: Option<String>,
@@ -56,23 +55,28 @@ pub(crate) async fn incident(
         return Ok(Err(refused));
     }
     let found = lookup::read(node, Asked { scope: scope.clone(), namespace, number }, render);
-    Ok(found.await?.map(|(mut page, notes)| {
+    Ok(found.await?.map(|Found { shown: mut page, mut alerts, notes }| {
+        let of_affected = alerts.split_off(alerts.len() - page.affected.len());
+        for (affected, alert) in page.affected.iter_mut().zip(of_affected) {
+            affected.episode = alert.status;
+        }
+        page.whole.status.alerts = alerts;
         timeline::add_notes(&mut page.whole.status.timeline, &notes);
         page
     }))
 }
 
-fn render(state: &State, incident: &incidents::Incident<'_>, asked: &Asked) -> Option<Incident> {
+/// Also returns the episodes for the `alerts` of the incident, followed by those for `affected`.
+fn render(
+    state: &State,
+    incident: &incidents::Incident<'_>,
+    asked: &Asked,
+) -> Option<(Incident, Vec<EpisodeRecord>)> {
     let (namespace, number) = (asked.namespace.as_str(), asked.number);
     let asked = incident.own().filter(|episode| episode.namespace == namespace);
     let asked = asked.min_by_key(|episode| episode.number != number)?.clone();
-    let is_failing =
-        |e: &&EpisodeRecord| outage::of(state, e).is_some_and(|o| o.status == Status::Failing);
-    // The stored evidence of an alert that was taken over is about another outage.
-    let own = || incident.current().filter(|episode| episode.continued_in == 0);
-    let main = incident.open().find(is_failing);
-    let main = main.or_else(|| own().min_by_key(|episode| !episode.is_ongoing()));
-    let main = main.unwrap_or(incident.lead());
+    let summary = incidents::Summary::of(state, incident);
+    let main = summary.main_alert();
     let probe = news::probe_of(state, main);
     let others = incident.current().filter(|e| {
         e.id != main.id
@@ -81,12 +85,15 @@ fn render(state: &State, incident: &incidents::Incident<'_>, asked: &Asked) -> O
             && (probe.is_some() || e.slo == main.slo)
     });
     let mut all: Vec<&EpisodeRecord> = incident.current().collect();
-    all.sort_by_cached_key(|e| (!is_failing(e), e.continued_in != 0, !e.is_ongoing()));
-    let (affected, affected_more) = find_affected(state, &all);
-    Some(Incident {
+    all.sort_by_cached_key(|e| {
+        (summary.failure_of(e).is_none(), e.continued_in != 0, !e.is_ongoing())
+    });
+    let (whole, mut episodes) = in_full(state, &summary);
+    let (affected, affected_more) = find_affected(state, &all, &mut episodes);
+    let page = Incident {
         affected,
         affected_more,
-        whole: in_full(state, incident),
+        whole,
         asked,
         main: alerts::episode(state, &with_display_name(state, main)),
         probe: probe.map(str::to_owned),
@@ -96,11 +103,17 @@ fn render(state: &State, incident: &incidents::Incident<'_>, asked: &Asked) -> O
             .take(RELATED_MAX)
             .map(|episode| crate::read::owner_texts::add(state, episode.clone()))
             .collect(),
-    })
+    };
+    Some((page, episodes))
 }
 
-/// Describes the first episode of each probe and target. Also returns how many exceed the limit.
-fn find_affected(state: &State, episodes: &[&EpisodeRecord]) -> (Vec<Affected>, usize) {
+/// Lists each probe and target, and adds its first episode to `shown`. Also returns how many exceed
+/// the limit.
+fn find_affected(
+    state: &State,
+    episodes: &[&EpisodeRecord],
+    shown: &mut Vec<EpisodeRecord>,
+) -> (Vec<Affected>, usize) {
     let mut seen = BTreeSet::new();
     let mut affected = Vec::new();
     for &episode in episodes {
@@ -113,8 +126,9 @@ fn find_affected(state: &State, episodes: &[&EpisodeRecord]) -> (Vec<Affected>, 
                 probe: probe.to_owned(),
                 shown_name: shown_name(state, &episode.namespace, probe),
                 target: target.to_owned(),
-                episode: alerts::episode(state, episode).status,
+                episode: Episode::default(),
             });
+            shown.push(episode.clone());
         }
     }
     (affected, seen.len().saturating_sub(AFFECTED_MAX))

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use probity_api::{IncidentEvent, IncidentEventKind as Kind};
 use probity_core::State;
-use probity_core::alerting::incidents::Incident;
 use probity_core::alerting::incidents::archive::PROBERS_BEFORE_US;
+use probity_core::alerting::incidents::{Incident, Summary};
 use probity_core::alerting::outage::{self, Story};
 use probity_core::annotations::is_note;
 use probity_proto::times::duration;
@@ -39,9 +39,9 @@ pub(super) fn notes<'a>(
 }
 
 /// The timeline, oldest first.
-pub(crate) fn of(state: &State, incident: &Incident<'_>) -> Vec<IncidentEvent> {
-    let story = incident.story(state);
-    let mut entries = of_runs(incident, &story);
+pub(crate) fn of(state: &State, summary: &Summary<'_>) -> Vec<IncidentEvent> {
+    let (incident, story) = (summary.incident, &summary.story);
+    let mut entries = of_runs(incident, story);
     let (from_us, until_us) = (incident.opened_at_us(), incident.resolved_at_us());
     let mut seen = BTreeSet::new();
     for episode in incident.episodes() {
@@ -237,6 +237,11 @@ mod tests {
 
     use super::*;
 
+    fn of_first(state: &State) -> Vec<IncidentEvent> {
+        let all = incidents::all(state);
+        of(state, &Summary::of(state, &all[&1]))
+    }
+
     #[test]
     fn recovery_has_the_time_of_the_first_good_run() {
         const S: i64 = 1_000_000;
@@ -262,7 +267,7 @@ mod tests {
             let stored = prost::Message::encode_to_vec(&episode);
             state.load(EpisodeRecord::TABLE, &episode.id, &stored).expect("an episode");
 
-            let timeline = of(&state, &incidents::all(&state)[&1]);
+            let timeline = of_first(&state);
 
             let recovered = timeline.iter().find(|entry| entry.kind == Kind::Recovered);
             assert_eq!(recovered.map(|entry| entry.at.as_second()), wanted);
@@ -297,7 +302,7 @@ mod tests {
         let archived = incidents::archive::open(state.meta(), &parts);
 
         for state in [&state, &*archived] {
-            let timeline = of(state, &incidents::all(state)[&1]);
+            let timeline = of_first(state);
 
             let said = Vec::from_iter(timeline.iter().map(|e| (e.at.as_second(), e.text.as_str())));
             let start = (1, "muted by silence s-1 of anna: deploy");
@@ -326,7 +331,7 @@ mod tests {
             state.load(EpisodeRecord::TABLE, &episode.id, &stored).expect("an episode");
         }
 
-        let timeline = of(&state, &incidents::all(&state)[&1]);
+        let timeline = of_first(&state);
 
         let said: Vec<_> = timeline.iter().map(|e| (e.at.as_second(), e.text.as_str())).collect();
         assert_eq!(said, [(1, "escalated to second"), (3, "escalated to third")]);

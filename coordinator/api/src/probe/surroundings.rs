@@ -144,7 +144,10 @@ fn has_caused(day: &Event, incident: &Event) -> bool {
 /// Returns the event of an incident, or `None` if no alert about `probe` began in it.
 pub(crate) fn incident(state: &State, incident: &Incident<'_>, probe: &str) -> Option<Event> {
     let own: Vec<_> = incident.own().filter(|e| news::probe_of(state, e) == Some(probe)).collect();
-    let outage = incident.probe_outages(state).remove(&(own.first()?.namespace.as_str(), probe));
+    let namespace = &own.first()?.namespace;
+    let part =
+        incident.part(|e| e.namespace == *namespace && news::probe_of(state, e) == Some(probe));
+    let outage = part?.outage(state);
     let outage = outage.or_else(|| incident.outage(state));
     incident_event(state, incident, &own, outage)
 }

@@ -20,6 +20,7 @@ use super::request::Query;
 use crate::fleet::as_of::as_of;
 use crate::gameday::game_days;
 use crate::incident::incidents;
+use crate::incident::packer::Packer;
 use crate::read::archive::{describe_missing, loader, search};
 use crate::read::error::{ViewError, bad_request, not_found};
 use crate::read::incremental::{IncrementalRead, StateReader, TimeSlice, run};
@@ -167,6 +168,7 @@ struct List {
     /// The state has been read up to this rank, without it.
     next_rank: i64,
     recent: Vec<(i64, Recent)>,
+    packer: Packer,
     reader: Reader,
     files: Option<HistoryFiles>,
     meta: MetaRecord,
@@ -219,6 +221,7 @@ pub(crate) async fn list(
         from,
         next_rank,
         recent: Vec::new(),
+        packer: Packer::default(),
         reader: Reader::new(filter.clone(), next_rank),
         files: node.history_files(),
         meta,
@@ -303,10 +306,13 @@ impl List {
             }
             let is_split = self.reader.has_incident(rank);
             let found = if is_split && incident.resolved_at_us().is_some() {
-                let episodes = incident.episodes().iter().copied();
-                let seen = episodes.filter(|episode| self.selection.may_read(&episode.namespace));
-                let mut parts = archive::pack(state, seen);
-                parts.retain(|part| part.order == number as i64);
+                let seen = incident.within(|namespace| self.selection.may_read(namespace));
+                let parts =
+                    seen.map_or(Some(Vec::new()), |seen| self.packer.pack(state, &seen, turn));
+                let Some(parts) = parts else {
+                    self.next_rank = rank;
+                    return false;
+                };
                 Some(Recent::Parts(parts))
             } else {
                 let is_wanted = |one: &EpisodeRecord| self.selection.has_episode(state, one);

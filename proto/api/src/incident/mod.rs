@@ -38,7 +38,8 @@ pub struct Incident {
     /// The start, the end and the length of the failure. Absent if no alert is about failed runs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub outage: Option<Outage>,
-    /// If there are several `probes`: the outage of each. `outage` covers all of them.
+    /// If there are several `probes`: the outage of each. `outage` covers all of them. With
+    /// over 100 alerts, some are absent until the incident is over.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub probe_outages: BTreeMap<String, Outage>,
     /// When the first alert fired.

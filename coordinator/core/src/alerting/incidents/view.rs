@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use probity_proto::v1::*;
 use probity_proto::{key, severity};
 
-use crate::alerting::alerts::definitions;
 use crate::alerting::alerts::failure::{self, HasFailure};
 use crate::alerting::outages::outage::{self, Outage, Period, Story};
 use crate::state::State;
@@ -150,19 +149,6 @@ impl<'a> Incident<'a> {
     /// The periods in which runs of any probe failed, oldest first.
     pub fn periods(&self, state: &State) -> Vec<Period> {
         self.story(state).periods()
-    }
-
-    /// The outage of each probe, by namespace and name. A cause can end before its consequences.
-    pub fn probe_outages(&self, state: &'a State) -> BTreeMap<(&'a str, &'a str), Outage> {
-        let mut by_probe: BTreeMap<_, Vec<&EpisodeRecord>> = BTreeMap::new();
-        for episode in outage::without_doubles(&Vec::from_iter(self.current())) {
-            if let Some(probe) = definitions::probe_of(state, episode) {
-                by_probe.entry((episode.namespace.as_str(), probe)).or_default().push(episode);
-            }
-        }
-        let all = by_probe.into_iter();
-        all.filter_map(|(probe, own)| Some((probe, outage::of_all(state, &own).outage()?)))
-            .collect()
     }
 
     /// The newest acknowledgement. An open incident has none while one of its alerts lacks one.

@@ -1,7 +1,9 @@
 //! The counts that alerts keep for their own decisions, as periods.
 //!
-//! Texts use them only where no runs are recorded: for an SLO on metrics, a drill, an episode of a
-//! release up to 0.6.0, and a failure that has outgrown the limits of `history/past.rs`.
+//! They are a second source of the same record, not a second record. An SLO on metrics has no runs,
+//! and none are recorded for a drill, an episode of a release up to 0.6.0, and a failure that has
+//! outgrown the limits of `history/past.rs`. The counts also stand in for the alerts of a storm
+//! until their outages are stored.
 
 use probity_evaluator::periods::Period;
 use probity_proto::check::CheckName;
@@ -76,6 +78,18 @@ pub(super) fn reported_late(state: &State, episode: &EpisodeRecord) -> Story {
 /// The latest period of an episode, without a look at the present.
 pub(super) fn as_stored(episode: &EpisodeRecord) -> Story {
     of_counts(episode, episode.outage.as_slice())
+}
+
+/// All periods of an episode, without a look at the present.
+pub(super) fn all_counted(episode: &EpisodeRecord) -> Story {
+    let mut story = of_counts(episode, &episode.earlier_outages);
+    story.add(as_stored(episode));
+    story
+}
+
+/// Whether an episode is open without a good run, and its last bad run.
+pub(super) fn recency(episode: &EpisodeRecord) -> Option<(bool, i64)> {
+    episode.outage.map(|runs| (episode.is_ongoing() && runs.good_after == 0, runs.last_us))
 }
 
 /// The failure of a check that is down, from its votes. It began at `start_us` at the latest.

@@ -6,7 +6,8 @@
 //! `alert_counts.rs` stands in where no runs are recorded. Once `closing.rs` has stored an outage,
 //! readers get that.
 
-use std::collections::BTreeSet;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub use probity_evaluator::periods::Period;
 use probity_proto::bugs::{self, Bug};
@@ -28,6 +29,9 @@ use crate::slo::bad_runs;
 use crate::state::State;
 use crate::table::pair_prefix;
 
+/// One read builds this many outages that are not stored yet, so that a storm cannot slow it down.
+const BUILT_MAX: usize = 100;
+
 /// Returns the outage of an episode. Returns `None` if the alert is not about bad or slow runs.
 pub fn of(state: &State, episode: &EpisodeRecord) -> Option<Outage> {
     story(state, episode)?.outage()
@@ -35,22 +39,59 @@ pub fn of(state: &State, episode: &EpisodeRecord) -> Option<Outage> {
 
 /// Returns what happened during several episodes, such as those of an incident.
 pub fn of_all(state: &State, episodes: &[&EpisodeRecord]) -> Story {
-    let episodes = without_doubles(episodes);
-    let own = episodes.iter().filter(|episode| episode.continued_in == 0);
-    let mut whole = Story::default();
-    for episode in own {
-        whole.add(story(state, episode).unwrap_or_default());
-        whole.add(alert_counts::left_behind(episode));
+    Stories::read(state, episodes).sum(state, episodes)
+}
+
+/// What happened during each of several episodes, by their ids.
+///
+/// Beyond `BUILT_MAX`, an episode adds only the counts of its alert to a sum, and no status. The
+/// first episode is always built, and so are those that have failed last.
+#[derive(Debug)]
+pub(crate) struct Stories<'a>(BTreeMap<&'a str, Story>);
+
+impl<'a> Stories<'a> {
+    pub(crate) fn read(state: &State, episodes: &[&'a EpisodeRecord]) -> Stories<'a> {
+        let mut sorted = episodes.to_vec();
+        if let [_, others @ ..] = &mut sorted[..] {
+            others.sort_by_key(|episode| Reverse(alert_counts::recency(episode)));
+        }
+        let (closed, open): (Vec<_>, Vec<_>) =
+            sorted.into_iter().partition(|episode| stored(episode).is_some());
+        let mut stories = BTreeMap::new();
+        for episode in closed.into_iter().chain(open.into_iter().take(BUILT_MAX)) {
+            stories.insert(episode.id.as_str(), story(state, episode).unwrap_or_default());
+        }
+        Stories(stories)
     }
-    // The outage of such a ticket has an incident of its own, so it must not extend another one.
-    if whole.periods().is_empty() {
-        episodes.iter().for_each(|episode| whole.add(alert_counts::reported_late(state, episode)));
+
+    /// Returns `None` for an episode beyond the limit.
+    pub(crate) fn get(&self, episode: &EpisodeRecord) -> Option<&Story> {
+        self.0.get(episode.id.as_str())
     }
-    // An alert that a later incident took over under command version 2 does not date its start.
-    for episode in episodes.iter().filter(|episode| episode.continued_in != 0) {
-        whole.add_later_part(story(state, episode).unwrap_or_default());
+
+    /// What happened during some of the episodes.
+    pub(crate) fn sum(&self, state: &State, episodes: &[&EpisodeRecord]) -> Story {
+        let episodes = without_doubles(episodes);
+        let story_of = |episode: &EpisodeRecord| {
+            self.get(episode).cloned().unwrap_or_else(|| alert_counts::all_counted(episode))
+        };
+        let mut whole = Story::default();
+        for &episode in episodes.iter().filter(|episode| episode.continued_in == 0) {
+            whole.add(story_of(episode));
+            whole.add(alert_counts::left_behind(episode));
+        }
+        // The outage of such a ticket has an incident of its own, so it must not extend another.
+        if whole.periods().is_empty() {
+            for &episode in &episodes {
+                whole.add(alert_counts::reported_late(state, episode));
+            }
+        }
+        // An alert that a later incident took over under command version 2 does not date its start.
+        for &episode in episodes.iter().filter(|episode| episode.continued_in != 0) {
+            whole.add_later_part(story_of(episode));
+        }
+        whole
     }
-    whole
 }
 
 /// Leaves out each episode that a move has left behind, if its copy is among the others.
@@ -64,12 +105,14 @@ pub(crate) fn without_doubles<'a>(episodes: &[&'a EpisodeRecord]) -> Vec<&'a Epi
 
 /// Returns what happened during an episode.
 pub fn story(state: &State, episode: &EpisodeRecord) -> Option<Story> {
-    match &episode.closed {
-        Some(closed) if episode.is_over() && !bugs::is_active(Bug::ClosedIncidentGrows) => {
-            Some(Story::of_closed(closed))
-        }
-        Some(_) | None => build(state, episode),
+    stored(episode).map(Story::of_closed).or_else(|| build(state, episode))
+}
+
+fn stored(episode: &EpisodeRecord) -> Option<&ClosedOutage> {
+    if !episode.is_over() || bugs::is_active(Bug::ClosedIncidentGrows) {
+        return None;
     }
+    episode.closed.as_deref()
 }
 
 /// When the failure of an episode was over, also for the episodes that have replaced it.
@@ -130,7 +173,7 @@ fn last_successor<'a>(state: &'a State, episode: &'a EpisodeRecord) -> &'a Episo
 fn continued<'a>(state: &'a State, episode: &EpisodeRecord) -> Vec<&'a EpisodeRecord> {
     let mut earlier = of_same_rule(state, episode);
     earlier.retain(|other| other.number < episode.number);
-    earlier.sort_unstable_by_key(|other| std::cmp::Reverse(other.number));
+    earlier.sort_unstable_by_key(|other| Reverse(other.number));
     let mut fired_at_us = episode.fired_at_us;
     earlier.retain(|other| {
         let goes_on = other.over_since().is_none_or(|over_us| over_us >= fired_at_us);

@@ -39,7 +39,7 @@ use crate::alerting::outages::outage::{self, Kind, Outage, Status, Story};
 use crate::state::State;
 pub use fact::{Fact, FactKind};
 use failing::{is_failing, seems_over};
-pub use group::{predicate, still_failing};
+pub use group::{StillFailing, predicate};
 pub use mark::marked;
 pub use problem::{DISPLAY_NAME, since_us, subject};
 use since::since;
