@@ -163,3 +163,14 @@ pub fn overlap(spans: impl IntoIterator<Item = (Range<i64>, i64)>, needed: i64) 
 pub fn union(spans: impl IntoIterator<Item = Range<i64>>) -> Vec<Range<i64>> {
     overlap(spans.into_iter().map(|time| (time, 1)), 1)
 }
+
+/// The times that both lists cover. The spans of each list must not overlap.
+pub fn intersection(first: &[Range<i64>], second: &[Range<i64>]) -> Vec<Range<i64>> {
+    overlap(first.iter().chain(second).map(|time| (time.clone(), 1)), 2)
+}
+
+/// The times of `whole` that `holes` does not cover. The spans of each list must not overlap.
+pub fn difference(whole: &[Range<i64>], holes: &[Range<i64>]) -> Vec<Range<i64>> {
+    let holes = holes.iter().map(|time| (time.clone(), -1));
+    overlap(whole.iter().map(|time| (time.clone(), 1)).chain(holes), 1)
+}

@@ -14,11 +14,11 @@
 //! A period has no counts of its own. [`Streak::runs_in`] counts the time that a text names, so a
 //! count and its time cannot disagree.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use crate::failure;
-pub use crate::failure::{Extent, Failure, GAP_US_MAX, overlap, union};
+pub use crate::failure::{Extent, Failure, GAP_US_MAX, difference, intersection, overlap, union};
 pub use crate::streak::{Streak, standing};
 
 /// This many good runs of a prober are a recovery from a failure that lasted.
@@ -27,6 +27,8 @@ const RECOVERY_RUNS: u64 = 2;
 const PAUSE_RUNS_MAX: u64 = 5;
 /// They count as going on while a prober has had at most this many good runs since the last one.
 const GOING_ON_RUNS_MAX: u64 = 3;
+/// A period has an error rate if a prober has this many separate failures in it.
+const SCATTERED_FAILURES: usize = 3;
 /// If the failing probers fall silent, good runs of any other end their failure after this long.
 const OVERDUE_US: i64 = 2 * 60 * 1_000_000;
 /// Longer intervals count as this, so that no sum of times overflows.
@@ -82,6 +84,37 @@ impl Period {
         }
         joined
     }
+}
+
+/// A period in which most bad runs were scattered among good ones.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Errors {
+    /// From the first bad run until the next good one after the last, or until the results end.
+    pub time_us: Range<i64>,
+    /// The error rate in the zones that had bad runs.
+    pub percent: u64,
+    /// The times in which the failure of a prober lasted.
+    pub lasting_us: Vec<Range<i64>>,
+    /// Whether the last bad run is among the latest runs.
+    pub is_ongoing: bool,
+}
+
+/// The error rate of runs that are neither all good nor all bad.
+pub fn error_percent(bad_runs: u64, good_runs: u64) -> u64 {
+    let runs = (bad_runs + good_runs).max(1);
+    ((100 * bad_runs + runs / 2) / runs).clamp(1, 99)
+}
+
+/// Whether most probers of a zone have bad runs among these, and one has them again and again.
+fn keeps_recurring(streaks: &[&Streak], zone: usize) -> bool {
+    let mut probers: BTreeMap<usize, Vec<bool>> = BTreeMap::new();
+    for streak in streaks.iter().filter(|streak| streak.zone == zone) {
+        probers.entry(streak.prober).or_default().push(streak.is_bad);
+    }
+    let count = |are_bad: &[bool]| are_bad.chunk_by(|a, b| a == b).filter(|same| same[0]).count();
+    let failures = Vec::from_iter(probers.values().map(|are_bad| count(are_bad)));
+    failures.iter().any(|count| *count >= SCATTERED_FAILURES)
+        && 2 * failures.iter().filter(|count| **count > 0).count() > failures.len()
 }
 
 /// The runs of one check, and the failures among them.
@@ -273,6 +306,39 @@ impl RunHistory {
             periods.push(period);
         }
         periods
+    }
+
+    /// The periods that have an error rate, oldest first.
+    pub fn errors(&self) -> Vec<Errors> {
+        if self.streaks.iter().filter(|streak| streak.is_bad).count() < SCATTERED_FAILURES {
+            return Vec::new();
+        }
+        self.periods().iter().filter_map(|period| self.errors_in(period)).collect()
+    }
+
+    fn errors_in(&self, period: &Period) -> Option<Errors> {
+        let starts_us = period.start_us..=period.end_us();
+        let failures = || self.failures.iter().filter(|f| starts_us.contains(&f.time_us.start));
+        let zones = BTreeSet::from_iter(failures().map(|failure| failure.zone));
+        let runs_us = period.start_us..period.last_bad_us + 1;
+        let own = self.streaks.iter().filter(|streak| zones.contains(&streak.zone));
+        let own = Vec::from_iter(own.filter(|streak| streak.runs_in(&runs_us) > 0));
+        let runs = |is_counted: &dyn Fn(&Streak) -> bool| -> u64 {
+            own.iter().filter(|streak| is_counted(streak)).map(|s| s.runs_in(&runs_us)).sum()
+        };
+        let bad_runs = runs(&|streak| streak.is_bad);
+        if 2 * runs(&|streak| streak.is_lasting(self.interval_us)) >= bad_runs
+            || !zones.iter().any(|zone| keeps_recurring(&own, *zone))
+        {
+            return None;
+        }
+        let lasting = own.iter().filter(|streak| streak.is_lasting(self.interval_us));
+        Some(Errors {
+            time_us: period.start_us..failures().map(|failure| failure.time_us.end).max()?,
+            percent: error_percent(bad_runs, runs(&|streak| !streak.is_bad)),
+            lasting_us: union(lasting.map(|streak| streak.first_us..streak.until_us)),
+            is_ongoing: period.good_us.is_none() || self.keeps_failing(period),
+        })
     }
 
     /// The period of the failures in a time.

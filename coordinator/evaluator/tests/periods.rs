@@ -214,3 +214,22 @@ fn single_errors_after_a_resolve_count_only_before_a_later_failure() {
         assert_eq!(found, zones, "{histories}");
     }
 }
+
+#[test]
+fn recurring_errors_have_one_time_and_a_rate() {
+    for (runs, expected) in [
+        ("..x..xxx...x..x......", &[(2, 15, 46)][..]),
+        ("..x..x..x......|...............", &[(2, 9, 43)]),
+        ("..xx...xx......", &[]),
+        ("..xx_xx_xx.....", &[]),
+        ("..xxxxxxxx.x.x.....", &[]),
+        ("..x..x..x...... ............... ...............", &[]),
+    ] {
+        let errors = run_history(runs).errors();
+
+        let found = errors
+            .iter()
+            .map(|e| (e.time_us.start / INTERVAL, e.time_us.end / INTERVAL, e.percent));
+        assert_eq!(Vec::from_iter(found), expected, "{runs}");
+    }
+}

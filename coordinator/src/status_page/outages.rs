@@ -4,6 +4,9 @@
 //! zones, and *degraded* for the rest. Users do not know the targets, so outages that begin and end
 //! together become one entry. Others stay apart even if they overlap: a dead target must not hide a
 //! later outage.
+//!
+//! The history cannot store these entries: the page's configuration says which probes and targets
+//! form a service, and a change of it also applies to the past.
 
 use std::cmp::Reverse;
 use std::ops::Range;
@@ -59,6 +62,7 @@ pub(super) fn of_service(probes: &[History], interval_us: i64) -> Vec<ServiceOut
         };
         if let Some(position) = full.iter().position(is_all_of_it) {
             entry.is_partial = false;
+            entry.error_percent = None;
             is_listed[position] = true;
         }
         entries.push(entry);
@@ -127,7 +131,9 @@ fn of_group(group: &[&DownPeriod]) -> ServiceOutage {
         return ServiceOutage { start, end, seconds, is_estimate, ..ServiceOutage::default() };
     }
     let parts = union(group.iter().flat_map(|outage| outage.parts().map(in_us)));
-    ServiceOutage { is_ongoing, is_partial: true, ..of_parts(&parts) }
+    let rates: Option<Vec<u64>> = group.iter().map(|outage| outage.error_percent).collect();
+    let error_percent = rates.and_then(|rates| rates.into_iter().max());
+    ServiceOutage { is_ongoing, is_partial: true, error_percent, ..of_parts(&parts) }
 }
 
 /// An outage of these times, between which no results exist.

@@ -95,23 +95,23 @@ fn service(
     state: &State,
     page: &Page,
     service: &PublicService,
-    mut outages: Vec<ServiceOutage>,
+    outages: Vec<ServiceOutage>,
 ) -> Service {
     let health = api::health::of_service(state, probes(service), &service.target);
-    // The window of a dependency explains a failure that the history counts as an outage.
-    if matches!(health.underlying, Some(HealthState::Down | HealthState::Degraded)) {
-        outages.retain(|outage| !outage.is_ongoing);
-    }
-    let zones = &health.failing_zones;
     // If a broken zone has no public name, name none: users would think an unlisted zone works.
-    let regions: Option<BTreeSet<_>> = zones.iter().map(|zone| region(state, page, zone)).collect();
+    let regions = |zones: &[String]| -> Vec<String> {
+        let all: Option<BTreeSet<_>> = zones.iter().map(|zone| region(state, page, zone)).collect();
+        all.into_iter().flatten().cloned().collect()
+    };
+    let silent = &health.unknown_zones;
     Service {
         name: service.name.clone(),
         section: service.section.clone(),
         state: public_word(&health.state),
         when_down: service.when_down.clone(),
-        regions: regions.into_iter().flatten().cloned().collect(),
-        is_regional: !zones.is_empty(),
+        regions: regions(&health.failing_zones),
+        is_regional: !health.failing_zones.is_empty(),
+        regions_without_data: (!silent.is_empty()).then(|| regions(silent)),
         outages,
         ..Service::default()
     }

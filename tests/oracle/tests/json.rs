@@ -205,6 +205,7 @@ impl Reader<'_> {
             Some("down") => Status::AllDown,
             Some("partly") => Status::Degraded,
             Some("maintenance") => Status::UnderMaintenance,
+            Some("working") if service["regionsWithoutData"].is_array() => Status::NoData,
             Some("working") => Status::Operational,
             _ => Status::NoData,
         };

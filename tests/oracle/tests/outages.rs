@@ -14,6 +14,8 @@ use crate::truth::{Lane, Streak, Truth};
 
 /// Users would not call two failures one if the target has worked for so many intervals between.
 const PAUSE_INTERVALS: i64 = 6;
+/// Fewer separate failures of a prober have no error rate.
+const RECURRING_FAILURES: usize = 3;
 
 pub(crate) struct Outages<'a> {
     truth: &'a Truth<'a>,
@@ -135,7 +137,7 @@ impl<'a> Outages<'a> {
         })
     }
 
-    /// A report calls its entries outages, which single bad runs are not.
+    /// A report calls its entries outages, which single bad runs are only if they recur.
     fn refute_entry(&self, outage: &Outage, extent: Extent) -> Option<&'static str> {
         let from_us = outage.start?.0;
         let until_us = outage.end.map_or(self.truth.now_us, |end| end.1);
@@ -144,13 +146,18 @@ impl<'a> Outages<'a> {
             let is_long = streak.runs > 1 || streak.until_us - streak.first_us > self.slack_us;
             (is_long || is_job) && streak.until_us >= from_us && streak.first_us <= until_us
         });
+        let recurs = self.lanes.iter().any(|lane| {
+            let streaks = lane.streaks(self.truth.now_us);
+            let inside = streaks.iter().filter(|s| s.until_us >= from_us && s.first_us <= until_us);
+            inside.count() >= RECURRING_FAILURES
+        });
         let works = |margin_us: i64| {
             let runs =
                 self.lanes.iter().map(|l| l.between(from_us + margin_us, until_us - margin_us));
             runs.flatten().any(|run| !run.is_bad)
         };
         match extent {
-            _ if !is_outage => Some("only single runs have failed"),
+            _ if !is_outage && !recurs => Some("only single runs have failed"),
             Extent::Full if works(self.slack_us) => Some("a zone or a target has worked meanwhile"),
             Extent::Partial if !works(-self.slack_us) => {
                 Some("all zones and targets have failed throughout")

@@ -63,6 +63,7 @@ pub(crate) fn outage(outage: Outage) -> wire::Outage {
         ended_at: timestamp(outage.end_us),
         recovered_at,
         seconds: seconds_u(outage.length_us()),
+        maintenance_seconds: (outage.maintenance_us > 0).then(|| seconds_u(outage.maintenance_us)),
         relapses: outage.recurrences,
         recurred_at: (outage.recurrences > 0).then(|| timestamp(outage.latest_start_us)),
         end_unseen: outage.has_unseen_end(),

@@ -7,19 +7,21 @@
 use probity_api::{Health, HealthReason, HealthState};
 use probity_core::alerting::dependents;
 use probity_core::alerting::failure::HasFailure;
+use probity_core::checks::zones::view::Condition;
 use probity_core::{State, checks, history};
 use probity_proto::v1::{CheckRecord, Verdict};
 
 use super::details::describe;
 use super::probe::extend;
-use super::state::{Assessor, has_failing_zone, kept_verdict, windows};
+use super::state::{Assessor, has_failing_zone, kept_verdict, windows, zones_lost_while_failing};
 use crate::read::convert::time;
 
 /// The zones are read for this many failing targets of each probe, which keeps the read short.
 const TARGETS_IN_DETAIL: usize = 100;
 
 /// The status of a service with these probes, each with its namespace. A `target` that is not empty
-/// selects one check of each. The result names failing zones only if other zones work.
+/// selects one check of each. The result names failing zones only if other zones work. The
+/// same holds for its unknown zones, which fell silent while they failed.
 pub fn of_service<'a>(
     state: &State,
     probes: impl Iterator<Item = (&'a str, &'a str)>,
@@ -27,6 +29,7 @@ pub fn of_service<'a>(
 ) -> Health {
     let mut assessor = Assessor::default();
     let mut failing_zones = Vec::new();
+    let mut unknown_zones = Vec::new();
     let mut states = Vec::new();
     for (namespace, probe) in probes {
         let mut parts = Parts::default();
@@ -45,11 +48,13 @@ pub fn of_service<'a>(
         let is_planned = !matches!(own, HealthState::Up | HealthState::Recovering)
             && (windows(state, namespace, probe, target).next().is_some() && !began_earlier()
                 || dependents::is_covered(state, namespace, probe));
-        states.push(if is_planned { (HealthState::Maintenance, Some(own)) } else { (own, None) });
+        states.push(if is_planned { HealthState::Maintenance } else { own });
+        extend(&mut unknown_zones, &parts.lost_zones);
         extend(&mut failing_zones, &parts.zones);
     }
-    let (worst, underlying) = states.into_iter().min().unwrap_or((HealthState::NoData, None));
-    Health { failing_zones, underlying, ..Health::of(worst) }
+    let worst = states.into_iter().min().unwrap_or(HealthState::NoData);
+    unknown_zones.retain(|zone| worst != HealthState::NoData && !failing_zones.contains(zone));
+    Health { failing_zones, unknown_zones, ..Health::of(worst) }
 }
 
 /// The checks of one probe, as its users notice them.
@@ -61,6 +66,7 @@ struct Parts {
     down: usize,
     described: usize,
     zones: Vec<String>,
+    lost_zones: Vec<String>,
 }
 
 impl Parts {
@@ -87,8 +93,8 @@ impl Parts {
                     self.up += 1;
                 }
             }
-            HealthState::NoData
-            | HealthState::Maintenance
+            HealthState::NoData => self.add_without_data(state, check),
+            HealthState::Maintenance
             | HealthState::Pending
             | HealthState::Paused
             | HealthState::Other(_) => {}
@@ -101,6 +107,16 @@ impl Parts {
             return Health::default();
         }
         describe(assessor, state, check)
+    }
+
+    /// A zone that fell silent while it failed must not hide that the other zones work.
+    fn add_without_data(&mut self, state: &State, check: &CheckRecord) {
+        let lost = zones_lost_while_failing(state, check);
+        if !lost.is_empty() && has_working_zone(state, check) {
+            self.up += 1;
+            let names = Vec::from_iter(lost.iter().map(|zone| zone.zone.to_owned()));
+            extend(&mut self.lost_zones, &names);
+        }
     }
 
     fn add_degraded(&mut self, zones: &[String]) {
@@ -122,6 +138,14 @@ impl Parts {
             HealthState::NoData
         }
     }
+}
+
+fn has_working_zone(state: &State, check: &CheckRecord) -> bool {
+    history::current_zones(state, check).iter().any(|zone| {
+        zone.counts
+            && zone.condition == Condition::Up
+            && zone.newest.is_some_and(|run| history::is_recent(state, check, run.last_at_us))
+    })
 }
 
 /// Whether a zone without results still worked after the outage had begun. The list of outages then

@@ -280,7 +280,9 @@ fn vote_of_a_silent_zone_is_neither_a_failure_nor_a_recovery() {
         lab.apply(Op::FleetChange(FleetChange { left: vec!["fra".into()], ..Default::default() }));
 
         let health = lab.health();
-        assert_eq!((health.state, lab.public()), (HealthState::NoData, HealthState::NoData));
+        assert_eq!((health.state, lab.public()), (HealthState::NoData, HealthState::Up));
+        let service = of_service(&lab.state, [("default", "shop")].into_iter(), "");
+        assert_eq!(service.unknown_zones, ["fra"]);
         assert!(health.failing_zones.is_empty(), "{:?}", health.failing_zones);
         assert!(lab.explain().contains("; it was failing then"), "{}", lab.explain());
     }
@@ -456,4 +458,22 @@ fn storm_has_its_whole_outage_although_only_some_alerts_are_built() {
     let outage = crate::incident::incidents::listed(&lab.state, incident).status.outage;
     let outage = outage.expect("an outage");
     assert_eq!((outage.state, outage.bad_runs), (wire::OutageState::Failing, 120 * 12));
+}
+
+#[test]
+fn incident_says_how_much_of_its_length_was_maintenance() {
+    let mut lab = Lab::new(&["ams", "fra"], &[""]);
+    lab.run("....", "");
+    let names = vec!["shop".to_owned()];
+    let spec = MaintenanceSpec { duration_us: 3_600_000_000, names, ..Default::default() };
+    lab.put(resource("Maintenance", Spec::Maintenance(spec)));
+
+    for marks in [".xxxxxx....", &".".repeat(40)] {
+        lab.run(marks, "");
+
+        let first = lab.state.episodes.iter().next().expect("an episode");
+        let outage = alerts::episode(&lab.state, first).status.outage.expect("an outage");
+        assert_eq!(outage.maintenance_seconds, Some(outage.seconds));
+        assert_eq!(outage.describe_length("1 min"), "1 min, including 1 min of maintenance");
+    }
 }

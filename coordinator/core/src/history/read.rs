@@ -259,6 +259,7 @@ impl Selection {
         });
         times.outages.retain_mut(|span| self.cut_span(span));
         times.partial.retain_mut(|span| self.cut_span(span));
+        times.errors.retain_mut(|span| self.cut_span(span));
         times.gaps.retain_mut(|span| self.cut_span(span));
         times.unseen_ends.retain_mut(|span| self.cut_span(span));
         times

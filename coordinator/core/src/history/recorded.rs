@@ -47,6 +47,8 @@ pub(crate) struct Recorded {
     pub(crate) zones: Vec<String>,
     /// Whether the runs are the reports of a job.
     pub(crate) is_job: bool,
+    /// The times of the failures that are maintenance.
+    pub(crate) planned_us: Vec<Range<i64>>,
     /// Streaks that ended before this time are missing, or have no counts.
     pub(crate) complete_from_us: i64,
 }
@@ -89,6 +91,7 @@ pub(crate) fn read(
         are_slow,
         zones: zones.into_iter().map(|zone| String::from_utf8_lossy(zone).into_owned()).collect(),
         is_job: all.iter().any(|streak| streak.prober == JOB.as_bytes()),
+        planned_us: union(all.iter().filter_map(Streak::planned_us)),
         complete_from_us: uncounted.chain(lost_until_us).fold(0, i64::max),
     }
 }

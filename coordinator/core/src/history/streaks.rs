@@ -4,6 +4,7 @@
 //! still needed. This file stores them. The evaluator's `periods` makes periods from them.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use probity_evaluator::periods;
 use probity_proto::times::MINUTE_US;
@@ -62,6 +63,14 @@ impl<'a> Streak<'a> {
     pub(super) fn is_outage(&self) -> bool {
         let is_long = self.until_us - self.from_us > MINUTE_US;
         self.last_us > self.from_us || is_long || self.prober == JOB.as_bytes()
+    }
+
+    /// The time that is maintenance. The result of a job or of a rare probe can stand long after
+    /// the window.
+    pub(super) fn planned_us(&self) -> Option<Range<i64>> {
+        let Outcome::Planned(end_us) = self.outcome else { return None };
+        let until_us = if self.until_us - end_us > MINUTE_US { end_us } else { self.until_us };
+        Some(self.from_us..until_us)
     }
 
     /// The number of runs, or else that of the slots.

@@ -122,4 +122,6 @@ rules! {
     /// A failure that begins in a maintenance window is not downtime, and an earlier one stays so.
     /// An ended window records whether it paused the runs.
     PlannedFailures = 8;
+    /// The uptime stores recurring errors as one outage, with their rate.
+    ErrorRates = 8;
 }

@@ -14,7 +14,8 @@ pub(super) struct Incident<'a> {
 /// The outages of all services. One that lasts is left out while its service counts as working.
 pub(super) fn incidents(status: &PublicStatus) -> impl Iterator<Item = Incident<'_>> {
     status.services.iter().flat_map(|service| {
-        let is_working = service.state == ServiceState::Working;
+        let is_working =
+            service.state == ServiceState::Working && service.regions_without_data.is_none();
         let shown = service.outages.iter().filter(move |outage| !(is_working && outage.is_ongoing));
         shown.map(move |outage| Incident { service, outage })
     })
@@ -32,13 +33,20 @@ impl Incident<'_> {
         let ServiceOutage { seconds, is_estimate, is_partial, is_ongoing, .. } = *self.outage;
         let name = &self.service.name;
         let state = if is_partial { "degraded" } else { "down" };
+        let rate = self.outage.error_percent.map(|n| format!("with an error rate of {n} %"));
         if self.is_present() {
-            return format!("{name} is {state}.");
+            return match rate {
+                Some(rate) => format!("{name} has errors, {rate}."),
+                None => format!("{name} is {state}."),
+            };
         }
         let length = Downtime { seconds: seconds as f64, is_estimate, ..Downtime::default() };
         let may_be_longer = self.outage.no_data_seconds > 0 || self.outage.end_unseen || is_ongoing;
         let at_least = if may_be_longer { "at least " } else { "" };
-        format!("{name} was {state} for {at_least}{}.", length.words())
+        match rate {
+            Some(rate) => format!("{name} had errors for {at_least}{}, {rate}.", length.words()),
+            None => format!("{name} was {state} for {at_least}{}.", length.words()),
+        }
     }
 
     /// The start and the end. The text does not depend on the day on which it is read.

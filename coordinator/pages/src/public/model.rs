@@ -83,6 +83,10 @@ pub struct Service {
     /// Whether it fails in whole zones, even if these have no public names.
     #[serde(skip)]
     pub is_regional: bool,
+    /// Only if zones fell silent while they failed, and others report: their regions. The list is
+    /// empty if one has no public name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub regions_without_data: Option<Vec<String>>,
     /// The share of the watched time in `days` in which the service worked. `None` if the page does
     /// not show it, or if there were no runs.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -93,7 +97,8 @@ pub struct Service {
     pub days: Vec<Day>,
 }
 
-/// An outage of a service. It names no probe, target or zone.
+/// An outage of a service. It has its own type so that no field for a probe, a target or a zone can
+/// reach the public.
 #[derive(Debug, Clone, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ServiceOutage {
@@ -111,6 +116,9 @@ pub struct ServiceOutage {
     pub end_unseen: bool,
     /// Whether some targets or zones worked.
     pub is_partial: bool,
+    /// Only for recurring errors: the highest error rate of a target.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub error_percent: Option<u64>,
     /// Whether only counts of runs are stored. The outage then lies between the two times.
     pub is_estimate: bool,
     /// Whether it began before the days that the page shows. `start` is then their start.

@@ -113,9 +113,19 @@ pub(super) fn answer(status: &PublicStatus) -> (Tone, String) {
             Some(news) => {
                 (Tone::Finding, format!("There is a problem with {}.", text(&news.service)))
             }
-            None => (Tone::Fine, "All services are operational.".to_owned()),
+            None => answer_without_problem(status),
         },
     }
+}
+
+fn answer_without_problem(status: &PublicStatus) -> (Tone, String) {
+    let lacking = status.services.iter().filter(|service| service.regions_without_data.is_some());
+    let lacking = Vec::from_iter(lacking.map(|service| service.name.as_str()));
+    if lacking.is_empty() {
+        return (Tone::Fine, "All services are operational.".to_owned());
+    }
+    let who = names(lacking.iter().copied());
+    (Tone::Finding, format!("There is no data for {who} from some regions."))
 }
 
 /// The headline of a news item. Without an incident, only this names the item's service.
@@ -163,9 +173,9 @@ fn downtime(day: &Day) -> Option<Downtime> {
 }
 
 fn service(service: &Service) -> Html {
-    let regions = match service.regions.as_slice() {
-        [] => "Down in some regions".to_owned(),
-        named => format!("Down in {}", names(named.iter().map(String::as_str))),
+    let list = |regions: &[String]| match regions {
+        [] => "some regions".to_owned(),
+        named => names(named.iter().map(String::as_str)),
     };
     let (colour, shape) = match service.state {
         ServiceState::Working => ("", "up"),
@@ -176,7 +186,13 @@ fn service(service: &Service) -> Html {
     };
     let is_regional = service.state == ServiceState::Partly
         && (service.is_regional || !service.regions.is_empty());
-    let words = if is_regional { &regions } else { service.state.words() };
+    let mut words = match is_regional {
+        true => format!("Down in {}", list(&service.regions)),
+        false => service.state.words().to_owned(),
+    };
+    if let Some(regions) = &service.regions_without_data {
+        words += &format!("; no data from {}", list(regions));
+    }
     let total = match service.days.iter().filter_map(downtime).reduce(Downtime::plus) {
         None => "no data yet".to_owned(),
         Some(down) if down.seconds > 0.0 => format!("down for {}", down.words()),

@@ -151,6 +151,29 @@ fn outage_with_an_unseen_end_has_a_least_length() {
 }
 
 #[test]
+fn recurring_errors_have_their_rate_and_one_length() {
+    let one = ServiceOutage { is_partial: true, error_percent: Some(30), ..outage(0, 480) };
+    let status = shop_status(ServiceState::Working, vec![one]);
+
+    let page = status_page(&status, &Zone::default(), "a.css").replace('\u{a0}', " ");
+
+    assert!(page.contains("Shop had errors for 8 min, with an error rate of 30 %."), "{page}");
+}
+
+#[test]
+fn service_lacks_data_only_from_its_silent_region() {
+    let ongoing = ServiceOutage { is_ongoing: true, is_partial: true, ..outage(0, 120) };
+    let mut status = shop_status(ServiceState::Working, vec![ongoing]);
+    status.services[0].regions_without_data = Some(vec!["Europe".to_owned()]);
+
+    let page = status_page(&status, &Zone::default(), "a.css").replace('\u{a0}', " ");
+
+    assert_eq!(sentence(&page), "There is no data for Shop from some regions.");
+    assert!(page.contains("Operational; no data from Europe"), "{page}");
+    assert!(page.contains("Shop was degraded for at least 2 min."), "{page}");
+}
+
+#[test]
 fn outage_keeps_its_id_in_the_feed_when_it_ends() {
     for one in [ServiceOutage { is_ongoing: true, ..outage(60, 10) }, outage(60, 155)] {
         let feed = status_feed(&shop_status(ServiceState::Down, vec![one]), &Zone::default());

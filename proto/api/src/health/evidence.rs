@@ -2,6 +2,7 @@
 
 use jiff::Timestamp;
 use probity_proto::text::failed_and_slow;
+use probity_proto::times::duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -82,6 +83,10 @@ pub struct Outage {
     pub recovered_at: Option<Timestamp>,
     /// The length, from `startedAt` to `endedAt`, without the good time before each recurrence.
     pub seconds: f64,
+    /// The part of the length that is not downtime, because the failure began in a maintenance
+    /// window.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub maintenance_seconds: Option<f64>,
     /// How often the runs failed again after a recovery.
     pub relapses: u32,
     /// The first bad run of the latest recurrence.
@@ -140,7 +145,11 @@ impl Outage {
         };
         let least = if may_be_longer { "at least " } else { "" };
         let pauses = if self.relapses > 0 { ", on and off" } else { "" };
-        format!("{least}{span}{pauses}")
+        let mut text = format!("{least}{span}{pauses}");
+        if let Some(seconds) = self.maintenance_seconds.filter(|seconds| *seconds >= 1.0) {
+            text += &format!(", including {} of maintenance", duration((seconds * 1e6) as u64));
+        }
+        text
     }
 
     /// The runs of that time, such as `8 of 13 runs failed`. `None` if they were not counted.

@@ -22,7 +22,8 @@ pub struct ZoneRuns {
     pub failing_periods: Vec<FailingPeriod>,
 }
 
-/// A time in which a zone or a check failed.
+/// A time in which a zone or a check failed for `downAfter` runs. It explains the verdict, so it
+/// can differ from an outage.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct FailingPeriod {
     /// When enough probers had each had a bad run.

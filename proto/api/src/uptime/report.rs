@@ -6,6 +6,7 @@ use std::ops::Range;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use probity_proto::percent;
+use probity_proto::times::duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -24,7 +25,8 @@ pub fn uptime_percent(share: f64) -> String {
     format!("{:.3}", percent::round((share * 1e6) as u64, 3) as f64 / 1e4)
 }
 
-/// An outage: a period in which one target of a probe failed in at least one zone.
+/// An outage in the history: a period in which one target of a probe failed in at least one zone.
+/// Unlike the `outage` of an alert, it needs no alert, and has a downtime instead of run counts.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct DownPeriod {
@@ -44,6 +46,9 @@ pub struct DownPeriod {
     /// The downtime of the target alone. Absent if it equals `downSeconds`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target_down_seconds: Option<f64>,
+    /// Only for recurring errors: their rate in the zones that had any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error_percent: Option<u64>,
     /// True if the target still fails.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_ongoing: bool,
@@ -101,14 +106,18 @@ impl DownPeriod {
     pub fn remark(&self) -> String {
         let mut all = Vec::new();
         if self.is_estimate {
-            all.push("estimated from counts of runs");
+            all.push("estimated from counts of runs".to_owned());
+        } else if let Some(percent) = self.error_percent {
+            let least = if self.end_unseen || !self.gaps.is_empty() { "at least " } else { "" };
+            let length = duration((self.watched_seconds() * 1e6) as u64);
+            all.push(format!("errors in {percent} % of runs for {least}{length}"));
         } else if self.own_down_seconds() < self.watched_seconds() - 0.001 {
-            all.push("failed in part");
+            all.push("failed in part".to_owned());
         } else if !self.gaps.is_empty() {
-            all.push("partly without data");
+            all.push("partly without data".to_owned());
         }
         if self.end_unseen {
-            all.push("may have lasted longer");
+            all.push("may have lasted longer".to_owned());
         }
         all.join("; ")
     }

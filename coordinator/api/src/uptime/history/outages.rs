@@ -21,6 +21,8 @@ struct Target {
     spans: Vec<DownSpan>,
     /// The parts of the spans in which some runs worked.
     partial: Vec<DownSpan>,
+    /// The parts of the spans with recurring errors, oldest first. They can overlap.
+    errors: Vec<DownSpan>,
     /// The start and the end of each time without results.
     gaps_ms: BTreeSet<(i64, i64)>,
     /// The ends of the outages that may have lasted longer.
@@ -53,6 +55,8 @@ impl Outages {
         times.outages.iter().for_each(|span| span.add_to(&mut target.spans, limit));
         self.span_count += target.spans.len();
         times.partial.iter().for_each(|span| span.add_to(&mut target.partial, limit));
+        target.errors.extend(times.errors.iter().take(limit.saturating_sub(target.errors.len())));
+        target.errors.sort_by_key(|span| span.from_ms);
         let gaps = times.gaps.iter().take(limit.saturating_sub(target.gaps_ms.len()));
         target.gaps_ms.extend(gaps.map(|gap| (gap.from_ms, gap.until_ms)));
         let ends = times.unseen_ends.iter().take(limit.saturating_sub(target.unseen_ends_ms.len()));
@@ -63,8 +67,8 @@ impl Outages {
     /// Lists the outages by target. `targets_in` says how many targets share the time of a span.
     pub(super) fn list(&self, targets_in: impl Fn(&DownSpan) -> f64) -> Vec<DownPeriod> {
         let mut all = Vec::new();
-        for (key, Target { spans, partial, gaps_ms, unseen_ends_ms, is_ongoing }) in &self.by_target
-        {
+        for (key, target) in &self.by_target {
+            let Target { spans, partial, errors, gaps_ms, unseen_ends_ms, is_ongoing } = target;
             for parts in spans.chunk_by(|a, b| gaps_ms.contains(&(a.until_ms, b.from_ms))) {
                 let first = partial.partition_point(|span| span.until_ms <= parts[0].from_ms);
                 let end_ms = parts[parts.len() - 1].until_ms;
@@ -75,6 +79,7 @@ impl Outages {
                         .map(|span| date(span.from_ms)..date(span.until_ms))
                         .collect(),
                     target: key.clone(),
+                    error_percent: error_percent(parts, errors),
                     is_ongoing,
                     end_unseen: !is_ongoing && unseen_ends_ms.contains(&end_ms),
                     ..join_parts(parts, targets_in(&parts[0]))
@@ -83,6 +88,23 @@ impl Outages {
         }
         all
     }
+}
+
+/// The error rate of an outage, if it had recurring errors for most of its time.
+fn error_percent(parts: &[DownSpan], errors: &[DownSpan]) -> Option<u64> {
+    let first = errors.partition_point(|span| span.from_ms < parts[0].from_ms);
+    let end_ms = parts[parts.len() - 1].until_ms;
+    let mut own = Vec::new();
+    for span in errors[first..].iter().take_while(|span| span.from_ms < end_ms) {
+        span.append_to(&mut own, OUTAGES_MAX);
+    }
+    let length_ms = |all: &[DownSpan]| all.iter().map(|s| s.until_ms - s.from_ms).sum::<i64>();
+    let errors_ms = length_ms(&own);
+    if 2 * errors_ms <= length_ms(parts) {
+        return None;
+    }
+    let down_ms: i64 = own.iter().map(|span| span.down_ms).sum();
+    Some((100.0 * down_ms as f64 / errors_ms as f64).round() as u64)
 }
 
 /// Makes one outage of at least one part. `targets` share the time of the probe.
@@ -157,6 +179,23 @@ mod tests {
 
         let remarks = Vec::from_iter(list.iter().map(DownPeriod::remark));
         assert_eq!(remarks, ["may have lasted longer", "", ""]);
+    }
+
+    #[test]
+    fn outage_has_an_error_rate_if_errors_fill_most_of_it() {
+        let errors = |from_s, until_s| {
+            let whole = span(from_s, until_s);
+            vec![DownSpan { down_ms: whole.down_ms * 3 / 10, ..whole }]
+        };
+        let mut outages = Outages::new(1);
+        outages.add("", &Times { errors: errors(0, 400), ..times(&[span(0, 400)]) });
+        outages.add("", &Times { errors: errors(300, 480), ..times(&[span(300, 480)]) });
+        outages.add("", &Times { errors: errors(900, 960), ..times(&[span(900, 1_500)]) });
+
+        let list = outages.list(|_| 1.0);
+
+        let remarks = Vec::from_iter(list.iter().map(DownPeriod::remark));
+        assert_eq!(remarks, ["errors in 30 % of runs for 8 min", ""]);
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use probity_evaluator::periods::{Period, Streak};
-use probity_proto::v1::{BadRuns, OutagePart, OutageStreak, OutageZone, PartKind};
+use probity_proto::v1::{BadRuns, OutagePart, OutageStreak, OutageZone, PartKind, TimeRange};
 
 use crate::history::recorded::{Failing, Recorded};
 
@@ -37,7 +37,7 @@ pub(super) fn recorded(
     recorded: &Recorded,
     failing: Failing,
 ) -> OutagePart {
-    let Recorded { run_history, are_slow, zones, .. } = recorded;
+    let Recorded { run_history, are_slow, zones, planned_us, .. } = recorded;
     let zone = |(position, name): (usize, &String)| {
         let all = run_history.streaks().iter().zip(are_slow);
         let own = all.filter(|(s, _)| s.zone == position && s.last_us >= time_us.start);
@@ -48,6 +48,7 @@ pub(super) fn recorded(
         let has_failed = run_history.failures().iter().any(|failure| failure.zone == position);
         OutageZone { name: name.clone(), has_failed, streaks: streaks.collect() }
     };
+    let stored = |time: &Range<i64>| TimeRange { from_us: time.start, until_us: time.end };
     let kind = match failing {
         Failing::Bad => PartKind::Failed,
         Failing::Slow(_) => PartKind::Slow,
@@ -59,6 +60,7 @@ pub(super) fn recorded(
         until_us: time_us.end,
         zones: zones.iter().enumerate().map(zone).collect(),
         counted: None,
+        maintenance: planned_us.iter().map(stored).collect(),
         kind: kind as i32,
     }
 }
@@ -71,6 +73,7 @@ pub(super) fn counted(check: String, runs: &BadRuns, kind: PartKind) -> OutagePa
         until_us: runs.last_us + 1,
         zones: Vec::new(),
         counted: Some(*runs),
+        maintenance: Vec::new(),
         kind: kind as i32,
     }
 }

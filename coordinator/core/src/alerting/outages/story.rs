@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use probity_evaluator::periods::Period;
+use probity_evaluator::periods::{Period, error_percent, intersection, union};
 use probity_proto::check::CheckName;
 use probity_proto::text::failed_and_slow;
 use probity_proto::times::duration;
@@ -87,6 +87,8 @@ pub struct Outage {
     pub recurrences: u32,
     /// The good time before these recurrences.
     pub pauses_us: i64,
+    /// The part of its length that the uptime counts as maintenance.
+    pub maintenance_us: u64,
 }
 
 impl Outage {
@@ -106,8 +108,7 @@ impl Outage {
             return None;
         }
         let latest = if self.status == Status::Failing { self.good_runs_since } else { 0 };
-        let runs = self.bad_runs + self.good_runs + latest;
-        Some(((100 * self.bad_runs + runs / 2) / runs).clamp(1, 99))
+        Some(error_percent(self.bad_runs, self.good_runs + latest))
     }
 
     /// The numbers that a title needs if `down` or `slow` alone would mislead.
@@ -269,7 +270,15 @@ impl Story {
             awaits_confirmation: self.awaits_confirmation,
             recurrences: periods.len() as u32 - 1,
             pauses_us: periods.windows(2).map(|two| two[1].start_us - two[0].end_us()).sum(),
+            maintenance_us: self.maintenance_us(&periods),
         })
+    }
+
+    fn maintenance_us(&self, periods: &[Period]) -> u64 {
+        let planned = self.parts.iter().flat_map(|part| &part.maintenance);
+        let planned = union(planned.map(|time| time.from_us..time.until_us));
+        let failed = union(periods.iter().map(|period| period.start_us..period.end_us()));
+        intersection(&planned, &failed).iter().map(|time| time.end.abs_diff(time.start)).sum()
     }
 
     /// When the failed runs of a period began, and when its slow ones did, oldest first.

@@ -2,9 +2,9 @@
 
 use std::ops::Range;
 
-use probity_evaluator::periods::{Extent, RunHistory, overlap, union};
+use probity_evaluator::periods::{Errors, Extent, RunHistory, difference, intersection, union};
 
-/// The times in which at least one zone failed as a whole.
+/// The times in which at least one zone failed as a whole, or had recurring errors.
 #[derive(Debug, Default)]
 pub(super) struct Outages {
     /// Those with results, oldest first.
@@ -15,25 +15,39 @@ pub(super) struct Outages {
     pub(super) unseen_ends_us: Vec<i64>,
     /// Whether a further bad run would continue the last one.
     pub(super) is_ongoing: bool,
-    /// Whether the parts in which some runs worked are stored too.
-    pub(super) marks_partial: bool,
+    /// The recurring errors among them, in the parts that have results up to the latest run.
+    pub(super) errors: Vec<Errors>,
 }
 
 impl Outages {
-    pub(super) fn of(run_history: &RunHistory) -> Outages {
+    /// `watched_us` has the times with results.
+    pub(super) fn of(
+        run_history: &RunHistory,
+        errors: &[Errors],
+        watched_us: &[Range<i64>],
+    ) -> Outages {
         let whole = || run_history.failures().iter().filter(|f| f.extent == Extent::Zone);
-        let times_us = union(whole().map(|failure| failure.time_us.clone()));
-        let with_gaps = run_history.outages_of_zones(1);
+        let errors_us = Vec::from_iter(errors.iter().map(|errors| errors.time_us.clone()));
+        let failed_us = whole().map(|failure| failure.time_us.clone());
+        let times_us = union(failed_us.chain(intersection(&errors_us, watched_us)));
+        let with_gaps = union(run_history.outages_of_zones(1).into_iter().chain(errors_us));
         let unseen = with_gaps.iter().filter(|time| !run_history.period(time).is_end_seen);
-        let unseen_ends_us = unseen.map(|time| time.end).collect();
-        let with_gaps = with_gaps.into_iter().map(|time| (time, 1));
+        let latest_us = run_history.latest_run_us().unwrap_or(0);
+        let mut parts = Vec::new();
+        for one in errors {
+            let known_us = one.time_us.start..one.time_us.end.min(latest_us);
+            for time_us in intersection(&[known_us], watched_us) {
+                parts.push(Errors { time_us, ..one.clone() });
+            }
+        }
         Outages {
-            unseen_ends_us,
-            gaps_us: overlap(with_gaps.chain(times_us.iter().map(|time| (time.clone(), -1))), 1),
+            unseen_ends_us: unseen.map(|time| time.end).collect(),
+            gaps_us: difference(&with_gaps, &times_us),
             is_ongoing: times_us.last().is_some_and(|last| {
                 whole().any(|f| f.time_us.end > last.start && run_history.is_ongoing(f))
+                    || errors.iter().any(|one| one.time_us.end > last.start && one.is_ongoing)
             }),
-            marks_partial: true,
+            errors: parts,
             times_us,
         }
     }

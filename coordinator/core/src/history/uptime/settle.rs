@@ -4,24 +4,27 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use probity_evaluator::periods::{self, GAP_US_MAX, RunHistory};
+use probity_evaluator::periods::{self, Errors, GAP_US_MAX, RunHistory};
 use probity_proto::times::{HOUR_US, MINUTE_US};
 use probity_proto::v1::OpenHistoryRecord;
 
 use super::outages::Outages;
 use super::times::{DownSpan, TimeCell, Times};
+use crate::checks::assign::JOB;
 use crate::history::coding::{put_field, take_field};
 use crate::history::open::ZONES_MAX;
 use crate::history::past;
 use crate::history::streaks::{self, Latest, Outcome, Streak};
 use crate::history::tier::Tier;
-use crate::state::State;
+use crate::state::{Rule, State};
 
 /// For this long and two intervals, another prober can add its results, or turn out to be sick.
 const OPEN_US: i64 = 15 * MINUTE_US;
 /// The outages of one check between two sweeps of a tier. Further ones are joined with the last.
 const OUTAGES_MAX: usize = 100;
 const WHOLE_PPM: i64 = 1_000_000;
+
+type FindErrors = fn(&RunHistory) -> Vec<Errors>;
 
 /// The streaks that count for the uptime, and what follows from them.
 struct Counted<'a> {
@@ -34,20 +37,18 @@ struct Counted<'a> {
 }
 
 impl<'a> Counted<'a> {
-    fn of(latest: &Latest<'a>) -> Counted<'a> {
+    fn of(latest: &Latest<'a>, find_errors: FindErrors) -> Counted<'a> {
         let mut streaks = Vec::with_capacity(latest.streaks.len());
         let mut planned_us = Vec::new();
         for streak in &latest.streaks {
-            match streak.outcome {
-                Outcome::Good | Outcome::Slow(_) | Outcome::Bad => streaks.push(*streak),
-                Outcome::Excused => {}
-                // The result of a job or of a rare probe can stand long after the window.
-                Outcome::Planned(end_us) if streak.until_us - end_us > MINUTE_US => {
-                    planned_us.push(streak.from_us..end_us);
-                    let rest = Streak { from_us: end_us, last_us: end_us, runs: 1, ..*streak };
+            if let Some(Range { start, end }) = streak.planned_us() {
+                planned_us.push(start..end);
+                if end < streak.until_us {
+                    let rest = Streak { from_us: end, last_us: end, runs: 1, ..*streak };
                     streaks.push(Streak { outcome: Outcome::Bad, ..rest });
                 }
-                Outcome::Planned(_) => planned_us.push(streak.from_us..streak.until_us),
+            } else if streak.outcome != Outcome::Excused {
+                streaks.push(*streak);
             }
         }
         let (converted, _) =
@@ -56,7 +57,11 @@ impl<'a> Counted<'a> {
         // The record does not store the interval, but the latest result stands for one.
         let latest = streaks.iter().max_by_key(|streak| streak.last_us);
         let interval_us = latest.map_or(0, |streak| streak.until_us.abs_diff(streak.last_us));
-        let outages = Outages::of(&RunHistory::of(converted, interval_us));
+        let run_history = RunHistory::of(converted, interval_us);
+        // A job stays failed until it runs again, so each of its failures is an outage.
+        let is_job = streaks.iter().any(|streak| streak.prober == JOB.as_bytes());
+        let errors = if is_job { Vec::new() } else { find_errors(&run_history) };
+        let outages = Outages::of(&run_history, &errors, &periods::union(standing.clone()));
         Counted { streaks, standing, outages, planned_us: periods::union(planned_us) }
     }
 
@@ -102,7 +107,7 @@ pub(crate) fn take_settled(state: &mut State, check: &str, tier: Tier) -> Times 
 pub(crate) fn read_open(record: &OpenHistoryRecord, tier: Tier, now: i64) -> Times {
     let mut times = std::mem::take(&mut read_tiers(&record.times)[tier.id as usize]);
     let latest = Latest::read(&record.timeline);
-    let counted = Counted::of(&latest);
+    let counted = Counted::of(&latest, RunHistory::errors);
     count(&mut times, tier, &counted, latest.settled_us..now);
     let is_recent = |last: &DownSpan| now - last.until_ms * 1_000 <= GAP_US_MAX;
     times.is_ongoing = counted.outages.is_ongoing && times.outages.last().is_some_and(is_recent);
@@ -123,11 +128,13 @@ pub(super) fn settle(state: &mut State, check: &str, until_us: i64) {
 
 /// A deleted check drops all its streaks, which `i64::MAX` stands for.
 fn settle_and_drop(state: &mut State, check: &str, until_us: i64, dropped_until_us: i64) {
+    let find_errors: FindErrors =
+        if state.follows(Rule::ErrorRates) { RunHistory::errors } else { |_| Vec::new() };
     let Some(record) = state.open_history.get_mut(check) else { return };
     let mut latest = Latest::read(&record.timeline);
     let dropped = streaks::write(latest.streaks.iter().filter(|s| s.until_us <= dropped_until_us));
     if !latest.streaks.is_empty() && until_us > latest.settled_us {
-        let counted = Counted::of(&latest);
+        let counted = Counted::of(&latest, find_errors);
         let mut tiers = read_tiers(&record.times);
         for (tier, times) in Tier::ALL.into_iter().zip(&mut tiers) {
             count(times, tier, &counted, latest.settled_us..until_us);
@@ -165,6 +172,11 @@ fn count(times: &mut Times, tier: Tier, counted: &Counted<'_>, time_us: Range<i6
             spread(&mut times.maintenance, tier, &(start_us / 1_000..end_us / 1_000), 0);
         }
     }
+    for errors in &outages.errors {
+        if errors.time_us.start < time_us.end && time_us.start < errors.time_us.end {
+            add_errors(times, errors);
+        }
+    }
     let edges = standing.iter().flat_map(|time| [time.start, time.end]);
     let mut edges = Vec::from_iter(edges.map(|at_us| at_us.max(time_us.start).min(time_us.end)));
     edges.sort_unstable();
@@ -180,15 +192,13 @@ fn count(times: &mut Times, tier: Tier, counted: &Counted<'_>, time_us: Range<i6
         let Some(outage_us) = outages.find(pair[0]) else {
             // The failing zone has no results, but another one works.
             let is_gap = outages.gaps_us.iter().any(|gap| gap.contains(&pair[0]));
-            if outages.marks_partial && is_gap && has_good_run {
+            if is_gap && has_good_run {
                 span.add_to(&mut times.partial, OUTAGES_MAX);
             }
             continue;
         };
         span.add_to(&mut times.outages, OUTAGES_MAX);
-        if outages.marks_partial
-            && (has_good_run || counted.has_silent_good_zone(pair[0], outage_us))
-        {
+        if has_good_run || counted.has_silent_good_zone(pair[0], outage_us) {
             span.add_to(&mut times.partial, OUTAGES_MAX);
         }
     }
@@ -204,6 +214,23 @@ fn count(times: &mut Times, tier: Tier, counted: &Counted<'_>, time_us: Range<i6
             times.gaps.push(DownSpan { from_ms: start / 1_000, until_ms: end / 1_000, down_ms: 0 });
         }
     }
+}
+
+/// Adds errors that have begun in full, because the bad runs before a pause are then dropped.
+fn add_errors(times: &mut Times, errors: &Errors) {
+    let span = |time_us: &Range<i64>| DownSpan {
+        from_ms: time_us.start / 1_000,
+        until_ms: time_us.end / 1_000,
+        down_ms: 0,
+    };
+    let whole = span(&errors.time_us);
+    whole.add_to(&mut times.outages, OUTAGES_MAX);
+    // All zones can fail at once by chance, which is not a full outage.
+    for time_us in periods::difference(std::slice::from_ref(&errors.time_us), &errors.lasting_us) {
+        span(&time_us).add_to(&mut times.partial, OUTAGES_MAX);
+    }
+    let down_ms = (whole.until_ms - whole.from_ms) * errors.percent as i64 / 100;
+    DownSpan { down_ms, ..whole }.append_to(&mut times.errors, OUTAGES_MAX);
 }
 
 /// The probers of one zone that have a result.

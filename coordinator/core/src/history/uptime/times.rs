@@ -15,6 +15,7 @@ const GAPS: u8 = b'g';
 const PARTIAL: u8 = b'p';
 const UNSEEN_ENDS: u8 = b'u';
 const MAINTENANCE: u8 = b'm';
+const ERRORS: u8 = b'e';
 
 /// The times of one bucket. A bucket can have several cells, which readers add up.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -55,6 +56,16 @@ impl DownSpan {
         });
         all.insert(first, joined);
     }
+
+    /// Adds the part of this span that comes after a sorted list, with its share of the downtime.
+    pub fn append_to(self, all: &mut Vec<DownSpan>, spans_max: usize) {
+        let from_ms = all.last().map_or(self.from_ms, |last| last.until_ms.max(self.from_ms));
+        if from_ms < self.until_ms {
+            let kept = i128::from(self.down_ms) * i128::from(self.until_ms - from_ms);
+            let down_ms = (kept / i128::from(self.until_ms - self.from_ms)) as i64;
+            DownSpan { from_ms, down_ms, ..self }.add_to(all, spans_max);
+        }
+    }
 }
 
 /// A part of the uptime of one check. Each list is sorted by time.
@@ -71,6 +82,9 @@ pub struct Times {
     pub outages: Vec<DownSpan>,
     /// The parts of `outages` in which some runs worked. Releases up to 0.6.0 stored none.
     pub partial: Vec<DownSpan>,
+    /// The parts of `outages` with recurring errors. The share of `down_ms` is their error rate.
+    /// They can overlap with those of the next part. Releases up to 0.7.0 stored none.
+    pub errors: Vec<DownSpan>,
     /// The periods without results within an outage. They have no downtime.
     pub gaps: Vec<DownSpan>,
     /// The last millisecond of each outage that may have lasted longer, because no good run
@@ -102,6 +116,7 @@ impl Times {
                 [LANE, MAINTENANCE] => times.maintenance.extend(unpack(rows).map(cell)),
                 [LANE, OUTAGES] => times.outages.extend(unpack(rows).map(span)),
                 [LANE, PARTIAL] => times.partial.extend(unpack(rows).map(span)),
+                [LANE, ERRORS] => times.errors.extend(unpack(rows).map(span)),
                 [LANE, GAPS] => times.gaps.extend(unpack(rows).map(span)),
                 [LANE, UNSEEN_ENDS] => times.unseen_ends.extend(unpack(rows).map(span)),
                 [LANE, ZONE, label @ ..] => {
@@ -124,6 +139,7 @@ impl Times {
         }
         for (name, spans) in [
             (OUTAGES, &self.outages),
+            (ERRORS, &self.errors),
             (GAPS, &self.gaps),
             (PARTIAL, &self.partial),
             (UNSEEN_ENDS, &self.unseen_ends),

@@ -213,3 +213,26 @@ fn single_bad_run_after_a_recovery_does_not_resume_the_outage() {
 
     assert_eq!((times.is_ongoing, times.outages.len()), (false, 1));
 }
+
+#[test]
+fn recurring_errors_are_one_partial_outage_wherever_the_streaks_are_settled() {
+    let mut streaks = vec![(Good, 0, 100)];
+    for from_s in [100, 125, 150, 175] {
+        streaks.extend([(Bad, from_s, from_s + 10), (Good, from_s + 10, from_s + 25)]);
+    }
+    streaks.push((Good, 200, 300));
+    for settled_s in [0, 105, 115, 165, 250] {
+        let mut state = State::new();
+        state.meta_mut().version = u32::MAX;
+        state.open_history.put(record_of(&streaks));
+        settle(&mut state, "", settled_s * SECOND_US);
+
+        let times = read_open(state.open_history.get("").expect("a record"), Tier::HOURS, HOUR_US);
+
+        let whole = DownSpan { from_ms: 100_000, until_ms: 185_000, down_ms: 40_000 };
+        assert_eq!(times.outages, [whole], "{settled_s}");
+        assert_eq!(times.errors, [DownSpan { down_ms: 850 * 47, ..whole }], "{settled_s}");
+        let partial = times.partial.iter().map(|span| [span.from_ms, span.until_ms]);
+        assert_eq!(Vec::from_iter(partial), [[100_000, 185_000]], "{settled_s}");
+    }
+}
