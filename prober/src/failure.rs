@@ -11,7 +11,7 @@ use probity_server::panics::Panicked;
 pub(crate) const NO_HTTP3: &str = "this build has no HTTP/3: build it with --features http3";
 
 /// The reason why an attempt failed.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Failure {
     pub(crate) reason: Reason,
     pub(crate) message: String,

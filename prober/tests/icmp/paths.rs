@@ -35,11 +35,7 @@ fn icmp_errors_end_the_run_and_name_their_sender() {
             (Reason::IcmpTooBig, "127.0.0.1 reports: too big for the next link, whose MTU is 1280"),
         ] {
             // The run must end at once, although its timeout is an hour.
-            let result = probe_in(
-                &context,
-                "target: 127.0.0.90\nicmp: {count: 3, packetInterval: 10m}\ntimeout: 1h",
-            )
-            .await;
+            let result = probe_in(&context, "target: 127.0.0.90\nicmp: {}\ntimeout: 1h").await;
             assert_eq!((result.reason, result.message.as_str()), (reason, text), "{result:#?}");
         }
     });
@@ -112,6 +108,22 @@ fn routers_errors_and_mtu_decide_the_reason() {
         ] {
             let result = probe_in(&context, &spec).await;
             assert_eq!((result.reason, &result.message), (reason, &text), "{spec}: {result:#?}");
+        }
+    });
+}
+
+#[test]
+fn each_planned_packet_counts_as_lost_without_a_route() {
+    in_namespace(|| async {
+        let _way = Way::new();
+        // The first host lacks a route on this host, and the second one on the router.
+        for host in ["10.250.0.1", "10.99.10.1"] {
+            let spec = format!("target: {host}\nicmp: {{count: 3, packetInterval: 10ms}}");
+
+            let result = probe_in(&context(), &spec).await;
+
+            assert_reason(&result, Reason::IcmpUnreachable);
+            assert_eq!((fact(&result, "icmp.sent"), fact(&result, "icmp.received")), ("3", "0"));
         }
     });
 }

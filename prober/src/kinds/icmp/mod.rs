@@ -19,8 +19,9 @@ mod system;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use probity_proto::reason::Class;
 use probity_proto::v1::{IcmpCheck, NetOptions, Reason, TraceOptions};
-use tokio::time::{Instant, sleep_until, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
 use crate::net;
 use crate::run::detour::Detour;
@@ -59,6 +60,7 @@ async fn run(attempt: &mut Attempt<'_>, check: &IcmpCheck) -> Result<(), Failure
     let dropped_before = attempt.context.drops.mark();
     let mut session = engine.session(check.count.max(1) as usize);
     let mut stats = Stats::default();
+    let start = Instant::now();
     let mut exchanged = exchange(
         &mut session,
         &mut stats,
@@ -80,6 +82,7 @@ async fn run(attempt: &mut Attempt<'_>, check: &IcmpCheck) -> Result<(), Failure
     while let Ok(event) = session.inbox.try_recv() {
         stats.on_event(&event);
     }
+    stats.forget_pending(start.elapsed());
     if stats.received() == 0 {
         attempt.context.states.get::<Sockets>().retire(&engine);
     }
@@ -201,8 +204,7 @@ async fn exchange(
     for i in 0..check.count.max(1) {
         let at = start + interval * i;
         if i > 0 {
-            receive_until(session, stats, check, at.min(until), |_| false).await?;
-            sleep_until(at.min(until)).await;
+            receive_until(session, stats, at.min(until), |_| false).await;
         }
         let late = || {
             let message = format!(
@@ -214,19 +216,21 @@ async fn exchange(
         if Instant::now() >= until {
             return Err(late());
         }
-        stats.on_sent();
+        stats.on_sent(start.elapsed());
         let Some(sending) = sending else { continue };
         // The send waits while the queue of the socket is full.
-        timeout_at(until, session.send(ip, check.payload_bytes as usize, sending))
-            .await
-            .map_err(|_| late())?
-            .map_err(|e| send_failure(&e, ip, sending))?;
+        let sent = timeout_at(until, session.send(ip, check.payload_bytes as usize, sending)).await;
+        match sent.map_err(|_| late())?.map_err(|e| send_failure(&e, ip, sending)) {
+            Ok(()) => {}
+            // The run goes on, so that each planned packet counts, and the route may return.
+            Err(failure) if failure.reason.class() == Class::Bad => stats.on_unroutable(failure),
+            Err(failure) => return Err(failure),
+        }
     }
-    receive_until(session, stats, check, until, Stats::all_answered).await?;
+    receive_until(session, stats, until, Stats::all_answered).await;
     if check.no_duplicates && stats.received() > 0 {
         // Wait for duplicates of the last reply.
-        receive_until(session, stats, check, (Instant::now() + interval).min(until), |_| false)
-            .await?;
+        receive_until(session, stats, (Instant::now() + interval).min(until), |_| false).await;
     }
     Ok(())
 }
@@ -235,18 +239,14 @@ async fn exchange(
 async fn receive_until(
     session: &mut Session,
     stats: &mut Stats,
-    check: &IcmpCheck,
     until: Instant,
     done: impl Fn(&Stats) -> bool,
-) -> Result<(), Failure> {
-    while !done(stats) {
-        let Ok(Some(event)) = timeout_at(until, session.inbox.recv()).await else { return Ok(()) };
+) {
+    while !done(stats)
+        && let Ok(Some(event)) = timeout_at(until, session.inbox.recv()).await
+    {
         stats.on_event(&event);
-        if let Some(failure) = stats.early_failure(check) {
-            return Err(failure);
-        }
     }
-    Ok(())
 }
 
 /// Entry point for tests/fuzz: parses the bytes as ICMP and as ICMPv6, with and without an IP

@@ -1,5 +1,8 @@
-//! Aggregates the answers of a ping run: loss, round trips, jitter (RFC 3550), duplicates and
-//! reordering (RFC 4737). Times are integers in nanoseconds.
+//! Aggregates the answers of a ping run: loss, round trips, jitter, duplicates and reordering
+//! (RFC 4737). Times are integers in nanoseconds.
+//!
+//! Jitter is the mean difference between consecutive round trips. The smoothing of RFC 3550 starts
+//! at zero, so it would understate the jitter of a short run.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -18,21 +21,43 @@ pub(super) struct Stats {
     pub(super) reordered: u32,
     highest: Option<u32>,
     first_stamps: Option<Stamps>,
-    icmp_error: Option<(IcmpError, IpAddr)>,
-    /// Interarrival jitter times 16, the form in which RFC 3550 (section A.8) computes it.
-    jitter_x16_ns: u64,
-    last_rtt_ns: Option<u64>,
+    /// The first error that a router, the target or this host has reported.
+    reported: Option<Failure>,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
 struct Packet {
+    /// When the packet was sent, measured from the start of the run.
+    offset: Duration,
     rtt_ns: Option<u64>,
     failed: bool,
 }
 
+impl Packet {
+    fn is_missing(&self) -> bool {
+        self.rtt_ns.is_none() && !self.failed
+    }
+}
+
 impl Stats {
-    pub(super) fn on_sent(&mut self) {
-        self.packets.push(Packet::default());
+    pub(super) fn on_sent(&mut self, offset: Duration) {
+        self.packets.push(Packet { offset, ..Packet::default() });
+    }
+
+    /// Counts the latest packet as lost, because this host has no route for it.
+    pub(super) fn on_unroutable(&mut self, failure: Failure) {
+        if let Some(packet) = self.packets.last_mut() {
+            packet.failed = true;
+        }
+        self.reported.get_or_insert(failure);
+    }
+
+    /// Forgets the last packets if their replies may still be on their way at the run's `end`.
+    /// That is so within twice the longest round trip.
+    pub(super) fn forget_pending(&mut self, end: Duration) {
+        let Some(longest_ns) = self.packets.iter().filter_map(|p| p.rtt_ns).max() else { return };
+        let wait = 2 * Duration::from_nanos(longest_ns);
+        while self.packets.pop_if(|p| p.is_missing() && p.offset + wait > end).is_some() {}
     }
 
     pub(super) fn on_event(&mut self, event: &Event) {
@@ -49,36 +74,17 @@ impl Stats {
                     self.reordered += 1;
                 }
                 self.highest = self.highest.max(Some(event.index));
-                // RFC 3550 compares one-way transit times. Here the difference of the round trips
-                // takes their place.
-                if let Some(last) = self.last_rtt_ns.replace(rtt_ns) {
-                    self.jitter_x16_ns = (self.jitter_x16_ns + last.abs_diff(rtt_ns))
-                        .saturating_sub((self.jitter_x16_ns + 8) / 16);
-                }
             }
             EventKind::IcmpError { icmp_error, .. } => {
                 packet.failed = true;
-                self.icmp_error.get_or_insert((icmp_error, event.from));
+                self.reported.get_or_insert_with(|| reported_failure(icmp_error, event.from));
             }
         }
     }
 
     /// Whether every packet has been answered or has failed.
     pub(super) fn all_answered(&self) -> bool {
-        self.packets.iter().all(|p| p.rtt_ns.is_some() || p.failed)
-    }
-
-    /// Returns a failure as soon as ICMP errors alone have caused more packet loss than the probe
-    /// allows. The run can then end early.
-    pub(super) fn early_failure(&self, check: &IcmpCheck) -> Option<Failure> {
-        let failed = self.packets.iter().filter(|p| p.failed && p.rtt_ns.is_none()).count() as u64;
-        let (icmp_error, from) = self.icmp_error?;
-        let limit = u64::from(check.max_loss_ppm) * u64::from(check.count.max(1));
-        if failed == 0 || failed * 1_000_000 <= limit {
-            None
-        } else {
-            Some(reported_failure(icmp_error, from))
-        }
+        !self.packets.iter().any(Packet::is_missing)
     }
 
     pub(super) fn received(&self) -> u64 {
@@ -87,7 +93,7 @@ impl Stats {
 
     /// The number of packets that got neither a reply nor an ICMP error.
     pub(super) fn missing(&self) -> u64 {
-        self.packets.iter().filter(|p| p.rtt_ns.is_none() && !p.failed).count() as u64
+        self.packets.iter().filter(|p| p.is_missing()).count() as u64
     }
 
     fn rtts_ns(&self) -> Vec<u64> {
@@ -103,8 +109,11 @@ impl Stats {
             .then(|| Duration::from_nanos(rtts.iter().sum::<u64>() / rtts.len() as u64))
     }
 
-    fn jitter_ns(&self) -> u64 {
-        self.jitter_x16_ns / 16
+    /// `None` with fewer than two replies.
+    fn jitter_ns(&self) -> Option<u64> {
+        let rtts = Vec::from_iter(self.packets.iter().filter_map(|p| p.rtt_ns));
+        let sum: u64 = rtts.array_windows().map(|[before, after]| before.abs_diff(*after)).sum();
+        sum.checked_div(rtts.len().saturating_sub(1) as u64)
     }
 
     pub(super) fn facts(&self) -> Vec<(&'static str, String)> {
@@ -118,9 +127,7 @@ impl Stats {
             facts.push(("icmp.rtt_mean_ns", mean.to_string()));
             facts.push(("icmp.rtt_p95_ns", p95.to_string()));
             facts.push(("icmp.rtt_max_ns", max.to_string()));
-            if sent > 1 {
-                facts.push(("icmp.jitter_ns", self.jitter_ns().to_string()));
-            }
+            facts.extend(self.jitter_ns().map(|ns| ("icmp.jitter_ns", ns.to_string())));
             facts.extend(stamps.ttl.map(|ttl| ("icmp.reply_ttl", ttl.to_string())));
             let stamps = match (stamps.transmit_by_kernel, stamps.receive_by_kernel) {
                 (true, true) => "kernel",
@@ -143,21 +150,17 @@ impl Stats {
     pub(super) fn check_limits(&self, check: &IcmpCheck, to: IpAddr) -> Result<(), Failure> {
         let sent = self.packets.len() as u64;
         let lost = sent - self.received();
-        if self.received() == 0 {
-            return Err(self.icmp_error.map_or_else(
-                || {
-                    Failure::new(
-                        Reason::IcmpNoReply,
-                        format!(
-                            "{to}: no reply to {sent} echo request{}",
-                            if sent == 1 { "" } else { "s" }
-                        ),
-                    )
-                },
-                |(icmp_error, from)| reported_failure(icmp_error, from),
-            ));
+        let has_lost_too_many =
+            self.received() == 0 || lost * 1_000_000 > u64::from(check.max_loss_ppm) * sent;
+        if let Some(reported) = self.reported.as_ref().filter(|_| has_lost_too_many) {
+            return Err(reported.clone());
         }
-        if lost * 1_000_000 > u64::from(check.max_loss_ppm) * sent {
+        if self.received() == 0 {
+            let s = if sent == 1 { "" } else { "s" };
+            let message = format!("{to}: no reply to {sent} echo request{s}");
+            return Err(Failure::new(Reason::IcmpNoReply, message));
+        }
+        if has_lost_too_many {
             let percent = probity_proto::units::decimal(u64::from(check.max_loss_ppm), 10_000);
             return Err(Failure::new(
                 Reason::IcmpLoss,
@@ -173,7 +176,8 @@ impl Stats {
         ] {
             check_limit(Reason::IcmpRtt, to, &format!("{name} round trip"), ns, limit_us)?;
         }
-        check_limit(Reason::IcmpJitter, to, "jitter", self.jitter_ns(), check.max_jitter_us)?;
+        let jitter_ns = self.jitter_ns().unwrap_or(0);
+        check_limit(Reason::IcmpJitter, to, "jitter", jitter_ns, check.max_jitter_us)?;
         if check.no_duplicates && self.duplicates > 0 {
             return Err(Failure::new(
                 Reason::IcmpDuplicate,
@@ -246,7 +250,7 @@ mod tests {
 
     fn stats_of(rtts_us: &[(u32, u64)]) -> Stats {
         let mut stats = Stats::default();
-        (0..4).for_each(|_| stats.on_sent());
+        (0..4).for_each(|second| stats.on_sent(Duration::from_secs(second)));
         for (index, us) in rtts_us {
             let stamps =
                 Stamps { transmit_by_kernel: true, receive_by_kernel: true, ttl: Some(64) };
@@ -314,43 +318,64 @@ mod tests {
         assert_eq!(reason(&stats_of(&[]), check()), Reason::IcmpNoReply);
     }
 
-    #[test]
-    fn jitter_follows_rfc_3550() {
-        // J += (|D| - J) / 16, in microseconds: 100 / 16 = 6.25, then plus (100 - 6.25) / 16, and
-        // so on.
-        let mut stats = stats_of(&[(0, 100), (1, 200), (2, 100), (3, 200)]);
-        let expected = [6_250.0, 12_109.0, 17_602.0];
-        assert!((stats.jitter_ns() as f64 - expected[2]).abs() < 3.0, "{}", stats.jitter_ns());
-        stats.on_event(&Event {
-            index: 9,
-            from: [10, 0, 0, 1].into(),
-            what: EventKind::IcmpError { icmp_error: IcmpError::TtlExceeded, rtt: Duration::ZERO },
-        });
-        assert!(
-            stats.icmp_error.is_none(),
-            "an error for a packet that was never sent must be ignored"
-        );
+    fn unreachable(index: u32) -> Event {
+        let icmp_error = IcmpError::Unreachable("host unreachable");
+        let what = EventKind::IcmpError { icmp_error, rtt: Duration::ZERO };
+        Event { index, from: [10, 0, 0, 9].into(), what }
     }
 
     #[test]
-    fn reported_errors_end_the_run_when_they_exceed_the_allowed_loss() {
-        let mut stats = stats_of(&[(0, 100)]);
-        let check = IcmpCheck { count: 4, max_loss_ppm: 250_000, ..IcmpCheck::default() };
-        let icmp_error = |index| Event {
-            index,
-            from: [10, 0, 0, 9].into(),
-            what: EventKind::IcmpError {
-                icmp_error: IcmpError::Unreachable("host unreachable"),
-                rtt: Duration::ZERO,
-            },
-        };
-        stats.on_event(&icmp_error(1));
-        assert!(stats.early_failure(&check).is_none(), "a quarter of the packets may be lost");
-        stats.on_event(&icmp_error(2));
-        let failure = stats.early_failure(&check).expect("half of the packets failed");
-        assert_eq!(
-            (failure.reason, failure.message.as_str()),
-            (Reason::IcmpUnreachable, "10.0.0.9 reports: host unreachable")
-        );
+    fn jitter_is_the_mean_difference_of_consecutive_round_trips() {
+        for (rtts_us, expected_ns) in [
+            (&[(0, 100), (1, 200), (2, 100), (3, 200)][..], Some(100_000)),
+            (&[(0, 100), (2, 300), (1, 200)], Some(100_000)),
+            (&[(0, 100), (3, 140)], Some(40_000)),
+            (&[(1, 100)], None),
+        ] {
+            assert_eq!(stats_of(rtts_us).jitter_ns(), expected_ns, "{rtts_us:?}");
+        }
+    }
+
+    #[test]
+    fn reply_that_may_be_on_its_way_is_not_lost() {
+        // The last packet leaves after 3 s, and a round trip takes 600 ms.
+        for (end_ms, expected) in [(3_500, Reason::Good), (4_300, Reason::IcmpLoss)] {
+            let mut stats = stats_of(&[(0, 600_000), (1, 600_000), (2, 600_000)]);
+
+            stats.forget_pending(Duration::from_millis(end_ms));
+
+            assert_eq!(reason(&stats, IcmpCheck::default()), expected, "{end_ms} ms");
+        }
+    }
+
+    #[test]
+    fn all_packets_to_a_silent_target_are_lost() {
+        let mut stats = stats_of(&[]);
+
+        stats.forget_pending(Duration::from_millis(3_001));
+
+        assert_eq!(stats.missing(), 4);
+    }
+
+    #[test]
+    fn reported_error_is_the_reason_once_too_many_packets_are_lost() {
+        let check = || IcmpCheck { max_loss_ppm: 250_000, ..IcmpCheck::default() };
+        let mut one = stats_of(&[(0, 100), (2, 100), (3, 100)]);
+        let mut two = stats_of(&[(0, 100), (3, 100)]);
+
+        one.on_event(&unreachable(1));
+        two.on_event(&unreachable(1));
+
+        assert_eq!(reason(&one, check()), Reason::Good);
+        assert_eq!(reason(&two, check()), Reason::IcmpUnreachable);
+    }
+
+    #[test]
+    fn error_for_a_packet_that_was_never_sent_is_ignored() {
+        let mut stats = stats_of(&[]);
+
+        stats.on_event(&unreachable(9));
+
+        assert_eq!(reason(&stats, IcmpCheck::default()), Reason::IcmpNoReply);
     }
 }

@@ -31,7 +31,7 @@ fields! {
         max_loss: u32 = percent().or("0%"),
         /// Limits on the round trips of a run.
         max_rtt: [u64; 4] = object(|f: RttFields, _| [f.min, f.mean, f.p95, f.max]),
-        /// Limit on the interarrival jitter (RFC 3550).
+        /// Limit on the jitter of a run: the mean difference between consecutive round trips.
         max_jitter: u64 = duration(),
         /// A duplicate reply makes the run bad. The run waits one packetInterval after the last
         /// reply for duplicates.
