@@ -61,9 +61,9 @@ pub(crate) fn error_with_causes(error: &(dyn std::error::Error + 'static)) -> St
 pub(crate) fn io_reason(error: &io::Error, otherwise: Reason) -> Reason {
     use io::ErrorKind::*;
 
-    use nix::libc::{EADDRNOTAVAIL, EAGAIN, EMFILE, ENFILE, ENOBUFS, ENODEV, ENOMEM};
+    use nix::libc::{EADDRINUSE, EADDRNOTAVAIL, EAGAIN, EMFILE, ENFILE, ENOBUFS, ENODEV, ENOMEM};
     // ENODEV: no such interface. EAGAIN: bind and connect found no free port.
-    if let Some(EMFILE | ENFILE | ENOBUFS | ENOMEM | EADDRNOTAVAIL | ENODEV | EAGAIN) =
+    if let Some(EMFILE | ENFILE | ENOBUFS | ENOMEM | EADDRINUSE | EADDRNOTAVAIL | ENODEV | EAGAIN) =
         error.raw_os_error()
     {
         return Reason::ProberError;

@@ -1,4 +1,4 @@
-//! Collects and formats the answers of a hop on the path to a target.
+//! Collects, reads and formats the answers of the hops on the path to a target.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -6,7 +6,17 @@ use std::time::Duration;
 use super::packet::IcmpError;
 use crate::run::Hop;
 
+/// A trace ends after this many silent hops. A cloud's backbone can hide about ten.
+pub(super) const SILENT_HOPS_MAX: u32 = 15;
+/// Pause between two packets to the same hop, because routers limit the rate of their errors.
+pub(super) const QUERY_INTERVAL: Duration = Duration::from_millis(50);
+
 impl Hop {
+    /// Whether no packet gets beyond this hop.
+    pub(super) fn ends_path(&self) -> bool {
+        self.target || !self.error.is_empty()
+    }
+
     pub(super) fn heard(&mut self, heard: &HopReply) {
         if !self.hosts.contains(&heard.from) {
             self.hosts.push(heard.from);
@@ -41,6 +51,52 @@ impl Hop {
             hosts.join(","),
             probity_proto::units::decimal(self.rtt_mean_ns / 1_000, 1_000)
         )
+    }
+}
+
+pub(super) fn silent_at_end(path: &[Hop]) -> u32 {
+    path.iter().rev().take_while(|hop| hop.received == 0).count() as u32
+}
+
+/// Drops the hops that say nothing new: those after the end or after a loop, and all but the first
+/// of the silent ones at the end.
+pub(super) fn trim(path: &mut Vec<Hop>) {
+    let last = match path.iter().position(Hop::ends_path) {
+        Some(end) => end,
+        None => returns(path).nth(1).unwrap_or(path.len() - silent_at_end(path) as usize),
+    };
+    path.truncate(last + 1);
+}
+
+/// The indexes of the hops at which the path comes back to a router that it has left.
+fn returns(path: &[Hop]) -> impl Iterator<Item = usize> {
+    (2..path.len()).filter(|index| {
+        let has_router = |hop: &Hop| hop.hosts.first() == path[*index].hosts.first();
+        path[*index].received > 0
+            && !has_router(&path[index - 1])
+            && path[..index - 1].iter().any(has_router)
+    })
+}
+
+/// Routers between which packets circle.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct RoutingLoop {
+    pub(crate) first_hop: u32,
+    pub(crate) routers: Vec<IpAddr>,
+}
+
+impl RoutingLoop {
+    /// Address translation can show one router twice, so a loop needs two returns, and no end.
+    pub(crate) fn of(path: &[Hop]) -> Option<RoutingLoop> {
+        let &[back, _, ..] = Vec::from_iter(returns(path)).as_slice() else { return None };
+        if path.iter().any(Hop::ends_path) {
+            return None;
+        }
+        let first = path.iter().position(|hop| hop.hosts.first() == path[back].hosts.first())?;
+        let circle = path[first..back].iter().filter_map(|hop| hop.hosts.first().copied());
+        let mut routers = Vec::from_iter(circle);
+        routers.dedup();
+        Some(RoutingLoop { first_hop: path[first].ttl, routers })
     }
 }
 
@@ -82,6 +138,56 @@ impl HopReply {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Each number is the last byte of a router's address. 0 is a silent hop, and 9 the target.
+    fn path_of(routers: &[u8]) -> Vec<Hop> {
+        let hop = |(router, ttl): (&u8, u32)| match *router {
+            0 => Hop { ttl, ..Hop::default() },
+            _ => {
+                let hosts = vec![[10, 0, 0, *router].into()];
+                Hop { ttl, hosts, received: 1, target: *router == 9, ..Hop::default() }
+            }
+        };
+        routers.iter().zip(1..).map(hop).collect()
+    }
+
+    #[test]
+    fn loop_needs_two_returns_and_no_target() {
+        for (routers, expected) in [
+            (&[1, 2, 3, 2, 3, 2, 3][..], Some((2, &[2, 3][..]))),
+            (&[1, 2, 3, 1, 2, 3], Some((1, &[1, 2, 3]))),
+            (&[1, 2, 0, 2, 0, 2], Some((2, &[2]))),
+            (&[1, 2, 2, 2, 2, 0], None),
+            (&[1, 2, 3, 2, 0, 0], None),
+            (&[1, 2, 3, 2, 3, 9], None),
+        ] {
+            let mut path = path_of(routers);
+            let expected = expected.map(|(first_hop, routers)| RoutingLoop {
+                first_hop,
+                routers: routers.iter().map(|last| [10, 0, 0, *last].into()).collect(),
+            });
+
+            trim(&mut path);
+
+            assert_eq!(RoutingLoop::of(&path), expected, "{routers:?}");
+        }
+    }
+
+    #[test]
+    fn trimmed_path_keeps_its_silent_middle() {
+        for (routers, expected) in [
+            (&[1, 0, 0, 9, 9][..], &[1, 0, 0, 9][..]),
+            (&[1, 0, 2, 0, 0, 0], &[1, 0, 2, 0]),
+            (&[1, 2, 1, 2, 1, 2], &[1, 2, 1, 2]),
+            (&[], &[]),
+        ] {
+            let mut path = path_of(routers);
+
+            trim(&mut path);
+
+            assert_eq!(path, path_of(expected), "{routers:?}");
+        }
+    }
 
     #[test]
     fn answers_of_a_hop_are_aggregated() {

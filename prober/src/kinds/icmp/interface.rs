@@ -6,7 +6,7 @@ use std::time::Duration;
 use nix::libc::{EINVAL, EMSGSIZE};
 use probity_proto::v1::Reason;
 
-use super::packet::IcmpError;
+use super::packet::{Echo, IcmpError};
 use crate::failure::io_reason;
 use crate::run::Failure;
 
@@ -52,6 +52,16 @@ pub(crate) struct PacketOptions {
     pub(crate) source: Option<IpAddr>,
     /// The index of the interface. 0: the routes of the host decide.
     pub(crate) interface: u32,
+    /// Whether all packets get one checksum. Some routers read it as a port, to choose a path.
+    pub(crate) keeps_flow: bool,
+}
+
+impl PacketOptions {
+    /// Identifies the next packet.
+    pub(super) fn echo(&self, id: u16, sequence: u16) -> Echo {
+        let echo = Echo { id, sequence, token: rand::random() };
+        if self.keeps_flow { echo.without_effect_on_checksum() } else { echo }
+    }
 }
 
 pub(super) fn send_failure(error: &std::io::Error, ip: IpAddr, sending: &PacketOptions) -> Failure {

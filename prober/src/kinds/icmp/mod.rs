@@ -2,6 +2,7 @@
 //! `linux/engine.rs` explains why. Other systems use those of surge-ping.
 
 mod engines;
+mod flow;
 mod hop;
 mod interface;
 #[cfg(target_os = "linux")]
@@ -19,6 +20,7 @@ mod system;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use probity_proto::finding::list;
 use probity_proto::reason::Class;
 use probity_proto::v1::{IcmpCheck, NetOptions, Reason, TraceOptions};
 use tokio::time::{Instant, timeout_at};
@@ -27,6 +29,7 @@ use crate::net;
 use crate::run::detour::Detour;
 use crate::run::{Attempt, Failure, Hop, ProbeContext};
 pub(crate) use engines::Sockets;
+pub(crate) use hop::RoutingLoop;
 use interface::{PacketOptions, send_failure};
 use stats::Stats;
 use system::Session;
@@ -123,6 +126,11 @@ async fn run_trace(
     {
         attempt.context.states.get::<Sockets>().retire(engine);
     }
+    if let Some(RoutingLoop { first_hop, routers }) = RoutingLoop::of(&attempt.path) {
+        let routers = list(&Vec::from_iter(routers.iter().map(IpAddr::to_string)));
+        let message = format!("{ip}: routing loop from hop {first_hop} on, through {routers}");
+        return Err(Failure::new(Reason::IcmpTtlExceeded, message));
+    }
     match attempt.path.last() {
         Some(hop) if hop.target && hop.error.is_empty() => Ok(()),
         Some(hop) if !hop.error.is_empty() => {
@@ -186,6 +194,7 @@ fn sending(net: &NetOptions, check: &IcmpCheck, to: SocketAddr) -> Result<Packet
         tos: check.tos as u8,
         source,
         interface,
+        keeps_flow: false,
     })
 }
 

@@ -25,6 +25,19 @@ pub(crate) struct Echo {
     pub(crate) token: u64,
 }
 
+impl Echo {
+    /// Replaces the last 16 bits of the token, so that the fields add up to zero in the checksum of
+    /// a payload of even length.
+    pub(crate) fn without_effect_on_checksum(self) -> Echo {
+        const MODULUS: u64 = 0xffff;
+        // The token is in the packet twice, and multiplying by this number halves.
+        const HALF: u64 = 0x8000;
+        let rest = self.token & !MODULUS;
+        let sum = (u64::from(self.id) + u64::from(self.sequence) + 2 * (rest % MODULUS)) % MODULUS;
+        Echo { token: rest | ((MODULUS - sum) * HALF % MODULUS), ..self }
+    }
+}
+
 /// Why a packet was not delivered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum IcmpError {
@@ -239,6 +252,18 @@ mod tests {
         let sum = checksum(&message).to_be_bytes();
         message[2..4].copy_from_slice(&sum);
         message
+    }
+
+    #[test]
+    fn packets_of_one_flow_have_one_checksum() {
+        let checksum_of = |id, sequence, token| {
+            let echo = Echo { id, sequence, token }.without_effect_on_checksum();
+            request(false, echo, 32)[2..4].to_vec()
+        };
+
+        for (id, sequence, token) in [(7, 1, u64::MAX), (0xffff, 0xfffe, 0x1234_5678_9abc_def0)] {
+            assert_eq!(checksum_of(id, sequence, token), checksum_of(0, 0, 0), "{token:x}");
+        }
     }
 
     #[test]

@@ -51,24 +51,23 @@ pub(super) mod transport {
     use super::{SocketAddr, io};
     use crate::kinds::icmp::hop::HopReply;
 
-    type Answer = io::Result<Option<HopReply>>;
+    pub(in crate::kinds::icmp) struct Ports<'a>(std::marker::PhantomData<&'a NetOptions>);
 
-    pub(in crate::kinds::icmp) async fn udp(
-        _: &NetOptions,
-        _: SocketAddr,
-        _: u16,
-        _: u32,
-    ) -> Answer {
-        Err(io::ErrorKind::Unsupported.into())
-    }
+    impl<'a> Ports<'a> {
+        pub(in crate::kinds::icmp) fn reserve(
+            _: &'a NetOptions,
+            _: SocketAddr,
+        ) -> io::Result<Self> {
+            Err(io::ErrorKind::Unsupported.into())
+        }
 
-    pub(in crate::kinds::icmp) async fn tcp(
-        _: &NetOptions,
-        _: SocketAddr,
-        _: u16,
-        _: u32,
-    ) -> Answer {
-        Err(io::ErrorKind::Unsupported.into())
+        pub(in crate::kinds::icmp) async fn udp(&self, _: u32) -> io::Result<HopReply> {
+            Err(io::ErrorKind::Unsupported.into())
+        }
+
+        pub(in crate::kinds::icmp) async fn tcp(&self, _: u32) -> io::Result<HopReply> {
+            Err(io::ErrorKind::Unsupported.into())
+        }
     }
 }
 
@@ -118,7 +117,7 @@ impl Session {
         sending: &PacketOptions,
     ) -> io::Result<()> {
         let line = self.line_for(to, sending)?;
-        let echo = Echo { id: self.id, sequence: self.sent, token: rand::random() };
+        let echo = sending.echo(self.id, self.sent);
         self.sent += 1;
         let address = match to {
             IpAddr::V4(_) => SocketAddr::new(to, 0),
@@ -217,7 +216,13 @@ mod tests {
         let mut runs = [engine.session(3), engine.session(3)];
         for (index, ttl) in [(0, 64), (1, 64), (2, 1)] {
             for run in &mut runs {
-                let sending = PacketOptions { ttl, tos: 0, source: Some(to), interface: 1 };
+                let sending = PacketOptions {
+                    ttl,
+                    tos: 0,
+                    source: Some(to),
+                    interface: 1,
+                    keeps_flow: false,
+                };
                 run.send(to, 3_000, &sending).await.expect("sent");
 
                 let event = next_event(run).await;

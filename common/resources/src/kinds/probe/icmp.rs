@@ -94,14 +94,14 @@ fields! {
             ("tcp", TraceProtocol::Tcp),
         ])
         .or("icmp"),
-        /// Destination port. With udp, each packet uses another port, and this is the first one.
+        /// Destination port.
         port: Option<u32> = int(1..=65_000)
             .by_default(format!("{TRACE_TCP_PORT} for tcp, {TRACE_UDP_PORT} for udp")),
         /// Maximum number of hops.
         max_hops: u32 = int(1..=64).or("30"),
         /// Packets per hop.
         queries: u32 = int(1..=8).or("3"),
-        /// How long to wait for replies. Five hops are probed at the same time.
+        /// The longest wait for a reply.
         wait: u64 = duration_in("10ms", "10s").or("1s"),
     }
 }

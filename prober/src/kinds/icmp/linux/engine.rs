@@ -152,11 +152,7 @@ impl Session {
         sending: &PacketOptions,
     ) -> io::Result<()> {
         let socket = self.shared.fd.get_ref();
-        let echo = Echo {
-            id: socket.id,
-            sequence: self.shared.sequence.fetch_add(1, Ordering::Relaxed),
-            token: rand::random(),
-        };
+        let echo = sending.echo(socket.id, self.shared.sequence.fetch_add(1, Ordering::Relaxed));
         let bytes = packet::request(socket.v6, echo, payload_bytes);
         let index = self.tokens.len() as u32;
         self.tokens.push(echo.token);

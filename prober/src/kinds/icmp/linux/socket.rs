@@ -175,7 +175,7 @@ impl IcmpSocket {
         let to = SockaddrStorage::from(to);
         let bytes = [IoSlice::new(bytes)];
         let (ttl, tos, class) = (i32::from(sending.ttl), sending.tos, i32::from(sending.tos));
-        if *sending == (PacketOptions { ttl: TTL, tos: 0, source: None, interface: 0 }) {
+        if matches!(sending, PacketOptions { ttl: TTL, tos: 0, source: None, interface: 0, .. }) {
             sendmsg(self.as_raw_fd(), &bytes, &[], MsgFlags::MSG_DONTWAIT, Some(&to))?;
             return Ok(());
         }
