@@ -46,6 +46,8 @@ impl LookFinding {
             Cause::PortClosed | Cause::PortFiltered | Cause::NoAnswer | Cause::PathEnds => {
                 (&self.subjects, self.port)
             }
+            Cause::RoutingLoop => (&self.others, 0),
+            Cause::PacketsTooLarge => (&self.subjects, 0),
             Cause::SomeAddresses | Cause::OneFamily if is_silent => (&self.subjects, self.port),
             Cause::Unknown
             | Cause::ResolverFails
@@ -104,6 +106,15 @@ impl SecondLook {
                 )
             }
             Cause::PathEnds => path_ends(found),
+            Cause::RoutingLoop => format!(
+                "Packets to {subjects} circle in a routing loop from hop {} on, through {others}.",
+                found.hop
+            ),
+            Cause::PacketsTooLarge => format!(
+                "Packets of more than {} bytes are lost on the way to or from {subjects}, and no \
+                 router reports it. Smaller ones arrive.",
+                found.packet_bytes
+            ),
             Cause::NoAnswer => format!("No response comes from {subjects}."),
             Cause::Share => share(found, self.repeats.unwrap_or_default()),
             Cause::SlowApplication => slow_application(found),

@@ -20,10 +20,14 @@ use probity_proto::v1::{Cause, LookFinding, LookStep, LookTry, Reason, Repeats};
 use super::evidence::{Evidence, Try, summary};
 use super::plan::{Question, SLOW_DNS, is_silent};
 use super::usual::{Usual, addresses_of, peer_of};
-use crate::run::RunResult;
+use crate::kinds::icmp::RoutingLoop;
+use crate::run::{Hop, RunResult};
 
 /// An address is broken if it has failed this often, and never worked.
 const BROKEN_AFTER: u32 = 4;
+/// Tunnels carry at least this many bytes. A lower limit is a filter for large pings, which says
+/// nothing about a connection.
+const TUNNEL_BYTES_MIN: u32 = 1_200;
 const NAMED_MAX: usize = 6;
 const TEXT_CHARS_MAX: usize = 200;
 
@@ -198,11 +202,17 @@ impl Case<'_> {
         if run.reason == Reason::ConnectRefused {
             return are_alike.then(|| everywhere(Cause::PortClosed));
         }
+        if let Some(found) = self.of_sizes() {
+            return Some(found);
+        }
         if is_silent(run.reason) {
             if all.len() > 1 && !are_alike {
                 return None;
             }
-            return self.of_path().or_else(|| are_alike.then(|| everywhere(Cause::NoAnswer)));
+            return match self.evidence.last_hop() {
+                Some(hop) => self.of_path(hop),
+                None => are_alike.then(|| everywhere(Cause::NoAnswer)),
+            };
         }
         let is_of_certificate = run.reason.label().starts_with("tls_")
             && !matches!(run.reason, Reason::TlsTimeout | Reason::TlsHandshake);
@@ -224,15 +234,28 @@ impl Case<'_> {
         (are_alike && all.len() > 1).then(|| everywhere(Cause::AllAddresses))
     }
 
-    /// The path is that to the run's address. The other addresses are silent too.
-    fn of_path(&self) -> Option<LookFinding> {
-        let (peer, hop) = (peer_of(self.run)?, self.evidence.last_hop()?);
+    fn of_sizes(&self) -> Option<LookFinding> {
+        let (peer, packet_bytes) = (peer_of(self.run)?, self.evidence.largest_packet_bytes?);
+        let found = self.found(Cause::PacketsTooLarge, texts([peer.ip()]));
+        let is_ping = peer.port() == 0;
+        (is_ping || packet_bytes >= TUNNEL_BYTES_MIN)
+            .then_some(LookFinding { packet_bytes, ..found })
+    }
+
+    /// The path is that to the run's address, and `hop` its last one that has answered. The other
+    /// addresses are silent too.
+    fn of_path(&self, hop: &Hop) -> Option<LookFinding> {
+        let peer = peer_of(self.run)?;
         let subjects = match self.evidence.addresses.as_slice() {
             [] | [_] => texts([peer.ip()]),
             all => texts(all.iter().copied()),
         };
         if hop.hosts.contains(&peer.ip()) {
             return (peer.port() != 0).then(|| self.found(Cause::PortFiltered, subjects));
+        }
+        if let Some(RoutingLoop { first_hop, routers }) = RoutingLoop::of(&self.evidence.path) {
+            let found = self.found(Cause::RoutingLoop, subjects);
+            return Some(LookFinding { others: texts(routers), hop: first_hop, ..found });
         }
         let others = texts(hop.hosts.first().copied());
         Some(LookFinding { others, hop: hop.ttl, ..self.found(Cause::PathEnds, subjects) })

@@ -46,6 +46,8 @@ pub(super) struct Evidence {
     /// The addresses of the name that this prober has a route to.
     pub(super) addresses: Vec<IpAddr>,
     pub(super) path: Vec<Hop>,
+    /// The size above which pings vanish without an error.
+    pub(super) largest_packet_bytes: Option<u32>,
     /// The try at the address of the last good run, if the name no longer has it.
     pub(super) former: Option<Try>,
     /// The name at which the aliases of a name without a record end.

@@ -1,8 +1,9 @@
 //! Decides which tries a failed run calls for, and which its probe allows.
 //!
 //! A look repeats a bad run, and tries each address of a name that has several. It queries the DNS
-//! servers if the lookup failed or was slow, and traces the path if no packet came back. It also
-//! tries the address of the last good run if the name has lost it, but sends no secrets there.
+//! servers if the lookup failed or was slow, and traces the path if no packet came back. After
+//! a connection that hangs, or large pings without a reply, it pings with many sizes. It also tries
+//! the address of the last good run if the name has lost it, but sends no secrets there.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -20,6 +21,8 @@ use crate::run::RunResult;
 /// A lookup or an answer of a DNS server that takes longer is slow.
 pub(super) const SLOW_DNS: Duration = Duration::from_secs(1);
 const RESOLVERS_MAX: usize = 3;
+/// The default of pings, which every link carries.
+const SMALL_PAYLOAD_BYTES: u32 = 56;
 
 /// The tries of one look.
 #[derive(Debug, Default)]
@@ -31,6 +34,8 @@ pub(super) struct Plan {
     pub(super) question: Option<Question>,
     /// The address to which to trace the path.
     pub(super) path: Option<SocketAddr>,
+    /// Where to look for an MTU black hole, and with which kind of ping.
+    pub(super) sizes: Option<(SocketAddr, IcmpCheck)>,
     /// The addresses and the times of the run are then those of the proxy.
     pub(super) is_behind_proxy: bool,
 }
@@ -60,8 +65,21 @@ pub(super) fn kind_of(spec: &CheckSpec) -> Option<&Kind> {
 
 /// Whether a run has failed before any packet came back from its target.
 pub(super) fn is_silent(reason: Reason) -> bool {
-    use Reason::{ConnectTimeout, ConnectUnreachable, IcmpNoReply, IcmpUnreachable};
-    matches!(reason, ConnectTimeout | ConnectUnreachable | IcmpNoReply | IcmpUnreachable)
+    use Reason::{ConnectTimeout, ConnectUnreachable};
+    use Reason::{IcmpNoReply, IcmpTtlExceeded, IcmpUnreachable};
+    matches!(reason, ConnectTimeout | ConnectUnreachable)
+        || matches!(reason, IcmpNoReply | IcmpTtlExceeded | IcmpUnreachable)
+}
+
+/// A ping whose packets are fragmented like those of the run, if their size can be the cause.
+fn ping_for_sizes(kind: &Kind, reason: Reason) -> Option<IcmpCheck> {
+    use Reason::{RequestTimeout, ResponseTimeout, TlsTimeout, TransferTimeout};
+    if let Kind::Icmp(ping) = kind {
+        let is_large = reason == Reason::IcmpNoReply && ping.payload_bytes > SMALL_PAYLOAD_BYTES;
+        return is_large.then(|| ping.clone());
+    }
+    let hangs = matches!(reason, TlsTimeout | RequestTimeout | ResponseTimeout | TransferTimeout);
+    hangs.then(|| IcmpCheck { dont_fragment: true, ttl: 64, ..IcmpCheck::default() })
 }
 
 /// Whether the target has rejected a run. The look then names the cause without a request.
@@ -96,6 +114,7 @@ pub(super) fn of(spec: &CheckSpec, kind: &Kind, run: &RunResult, pace: Pace) -> 
         addresses,
         question: is_bad.then(|| question(spec, kind, run)).flatten(),
         path: peer_of(run).filter(|_| is_silent(run.reason)),
+        sizes: peer_of(run).zip(ping_for_sizes(kind, run.reason)),
         is_behind_proxy: false,
     }
 }

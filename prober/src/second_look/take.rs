@@ -135,11 +135,16 @@ async fn gather(tries: &Tries<'_>, subject: &Subject<'_>, plan: &Plan) -> (Sampl
             _ => None,
         }
     };
-    let (repeated, (addresses, at_addresses), queries, path, former, alias_of) = tokio::join!(
+    let sizes = async {
+        let (to, ping) = plan.sizes.as_ref()?;
+        icmp::black_hole_above(tries.context, net, *to, ping).await
+    };
+    let (repeated, (addresses, at_addresses), queries, path, hole, former, alias_of) = tokio::join!(
         OptionFuture::from(plan.repeats.then(|| tries.repeat(spec, failure))),
         at_addresses,
         OptionFuture::from(plan.question.as_ref().map(|question| tries.ask_servers(question))),
         OptionFuture::from(plan.path.map(|to| icmp::path_to(tries.context, net, to))),
+        sizes,
         at_former,
         alias_of,
     );
@@ -148,6 +153,7 @@ async fn gather(tries: &Tries<'_>, subject: &Subject<'_>, plan: &Plan) -> (Sampl
         tries: [repeated, at_addresses, queries.unwrap_or_default()].concat(),
         addresses: if plan.is_behind_proxy { Vec::new() } else { addresses },
         path: path.unwrap_or_default(),
+        largest_packet_bytes: hole,
         former,
         alias_of,
     };

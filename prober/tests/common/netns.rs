@@ -135,8 +135,8 @@ impl Namespace {
 /// 10.99.10.0/24 as unreachable, and to 10.99.11.0/24 as prohibited. It silently drops packets to
 /// 10.99.12.0/24.
 pub(crate) struct Way {
-    _router: Namespace,
-    _far: Namespace,
+    router: Namespace,
+    far: Namespace,
 }
 
 pub(crate) const ROUTER: &str = "10.99.1.2";
@@ -166,6 +166,24 @@ impl Way {
             ip addr add 10.99.2.2/24 dev far1; ip -6 addr add fd99:2::2/64 dev far1 nodad; \
              ip link set far1 mtu 1300; ip link set far1 up; ip route add default via 10.99.2.1; \
              ip -6 route add default via fd99:2::1");
-        Way { _router: router, _far: far }
+        Way { router, far }
+    }
+
+    pub(crate) fn on_router(&self, command: &str) {
+        self.router.sh(command);
+    }
+
+    pub(crate) fn listen_on_far_host(&self, port: u16) -> std::net::TcpListener {
+        let namespace = std::fs::File::open(format!("/proc/{}/ns/net", self.far.0.id()));
+        let listen = move || {
+            let flags = nix::sched::CloneFlags::CLONE_NEWNET;
+            nix::sched::setns(namespace.expect("a namespace"), flags).expect("root");
+            std::net::TcpListener::bind((FAR, port)).expect("a free port")
+        };
+        std::thread::spawn(listen).join().expect("no panic")
+    }
+
+    pub(crate) fn on_far_host(&self, command: &str) {
+        self.far.sh(command);
     }
 }

@@ -1,6 +1,7 @@
 //! Ping and trace probes over loopback and over the test's own network namespaces. A test that
 //! lacks the required permissions is skipped and prints a message.
 
+mod findings;
 mod options;
 mod paths;
 mod replies;

@@ -14,6 +14,7 @@ mod path;
 #[cfg_attr(target_os = "linux", allow(dead_code))]
 mod portable;
 mod runnable;
+mod sizes;
 mod stats;
 mod system;
 
@@ -167,6 +168,21 @@ pub(crate) async fn path_to(context: &ProbeContext, net: &NetOptions, to: Socket
     let engine = context.states.get::<Sockets>().get(to.is_ipv6(), false);
     let until = Instant::now() + TIME_MAX;
     path::trace(engine.as_deref(), net, to, &sending, &options, until).await.unwrap_or_default()
+}
+
+/// The size in bytes above which packets to an address vanish silently, for a second look. The
+/// packets are like those of `ping`.
+pub(crate) async fn black_hole_above(
+    context: &ProbeContext,
+    net: &NetOptions,
+    to: SocketAddr,
+    ping: &IcmpCheck,
+) -> Option<u32> {
+    const TIME_MAX: Duration = Duration::from_secs(7);
+    let sending = sending(net, ping, to).ok()?;
+    let engine = context.states.get::<Sockets>().get(to.is_ipv6(), ping.dont_fragment)?;
+    let search = sizes::Search::new(&engine, to.ip(), &sending).largest_passing(ping.payload_bytes);
+    tokio::time::timeout(TIME_MAX, search).await.ok()?
 }
 
 /// Formats a path in one line.
