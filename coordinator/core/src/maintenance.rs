@@ -21,6 +21,7 @@ use crate::checks::assign::{self, SlotSpan};
 use crate::state::alert_source::{AlertSource, HasSource};
 use crate::state::resource_change::{After, Change};
 use crate::state::{State, resource_key, slos};
+use crate::table::path_key;
 
 /// The resource kind.
 pub(crate) const KIND: &str = ResourceKind::Maintenance.name();
@@ -35,6 +36,24 @@ pub(crate) fn spec_of(resource: &Resource) -> Option<&MaintenanceSpec> {
         Some(Spec::Maintenance(spec)) => Some(spec),
         _ => None,
     }
+}
+
+/// Returns `spec` with the present names of the probes and SLOs that it names by a former name.
+/// A former name leads there only until another resource takes it.
+pub fn with_present_names(state: &State, namespace: &str, spec: &MaintenanceSpec) -> MaintenanceSpec {
+    let mut present = spec.clone();
+    for name in &spec.names {
+        for kind in [ResourceKind::Probe.name(), ResourceKind::Slo.name()] {
+            if let Some(left) = state.past_names.get(&path_key([kind, name.as_str(), namespace]))
+                && !left.present_name.is_empty()
+                && !present.names.contains(&left.present_name)
+                && find(state, kind, namespace, name).is_none()
+            {
+                present.names.push(left.present_name.clone());
+            }
+        }
+    }
+    present
 }
 
 /// Whether a probe or an SLO has the name and labels that a maintenance asks for.

@@ -142,6 +142,60 @@ fn running_window_covers_its_probe_after_each_rename() {
     assert_eq!(on_call.run(300), ["pager firing till"]);
 }
 
+fn muting(selected: &str, start_us: i64) -> Resource {
+    let spec = MaintenanceSpec {
+        names: names(&[selected]),
+        start_us,
+        duration_us: 300 * S as u64,
+        suppress_notifications: true,
+        ..MaintenanceSpec::default()
+    };
+    resource("Maintenance", "work", resource::Spec::Maintenance(spec))
+}
+
+/// Whether the open alert of a probe is muted.
+fn is_held(on_call: &OnCall, probe: &str) -> bool {
+    let prefix = format!("{}/", probe.replace('/', "/probe:"));
+    let mut own = on_call.world.state.episodes.prefix(&prefix);
+    own.find(|episode| episode.resolved_at_us == 0).expect("an alert").held
+}
+
+#[test]
+fn active_window_covers_a_moved_probe_and_nothing_else_in_its_new_namespace() {
+    for selected in ["shop", "*"] {
+        let probes = vec![watched("shop", "a", 10, &[]), watched("pay/shop", "a", 10, &[])];
+        let mut on_call = OnCall::new(to(&["pager"]), probes);
+        on_call.world.put(vec![muting(selected, 0)]);
+        on_call.break_(&["shop", "pay/store", "pay/shop"]);
+        on_call.run(60);
+
+        rename(&mut on_call.world, vec![("default/shop", watched("pay/store", "a", 10, &[]))]);
+        on_call.run(60);
+
+        assert!(is_held(&on_call, "pay/store"), "{selected}");
+        assert!(!is_held(&on_call, "pay/shop"), "{selected}");
+        on_call.run(200);
+        assert!(!is_held(&on_call, "pay/store"), "{selected}");
+    }
+}
+
+#[test]
+fn future_window_covers_a_probe_under_its_present_name() {
+    for last in ["default/till", "pay/till"] {
+        let mut on_call = OnCall::new(to(&["pager"]), vec![watched("shop", "a", 10, &[])]);
+        let start_us = on_call.world.time_us + 30 * S;
+        on_call.world.put(vec![muting("shop", start_us)]);
+
+        rename(&mut on_call.world, vec![("default/shop", watched("store", "a", 10, &[]))]);
+        rename(&mut on_call.world, vec![("default/store", watched(last, "a", 10, &[]))]);
+        on_call.run(40);
+        on_call.break_(&[last]);
+        on_call.run(60);
+
+        assert!(is_held(&on_call, last), "{last}");
+    }
+}
+
 #[test]
 fn burn_alert_takes_the_service_of_its_renamed_slo() {
     let mut resources = burning("shop", "page");

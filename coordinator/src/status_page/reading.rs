@@ -166,6 +166,7 @@ fn planned_work(
     let find = |kind, name| state.resources.get(&resource_key(kind, &window.namespace, name));
     let resource = find(ResourceKind::Maintenance.name(), &window.maintenance)?;
     let Some(Spec::Maintenance(spec)) = &resource.spec else { return None };
+    let spec = &maintenance::with_present_names(state, &window.namespace, spec);
     let mut services = Vec::new();
     for service in &page.0.services {
         let own = probes(service).filter(|(namespace, _)| *namespace == window.namespace);

@@ -58,7 +58,8 @@ pub(crate) fn display_name(document: &str) -> Option<&str> {
     field(field(document, "metadata")?, "displayName")
 }
 
-fn field<'t>(object: &'t str, wanted: &str) -> Option<&'t str> {
+/// The JSON text of one field of an object.
+pub(super) fn field<'t>(object: &'t str, wanted: &str) -> Option<&'t str> {
     fields(object)?.iter().find(|(name, _)| *name == wanted).map(|(_, value)| *value)
 }
 

@@ -9,6 +9,7 @@ pub(crate) mod check_sync;
 mod difference;
 pub mod discovery;
 pub mod grants;
+mod moved_windows;
 pub(crate) mod objective_sync;
 mod past_windows;
 mod pauses;
@@ -59,6 +60,7 @@ pub(crate) fn apply(
     let renamings = renames::admit(state, &change, &op.renames)?;
     // Probes whose checks must be updated, as (namespace, name).
     let mut probes = grants::give(state, command, op);
+    moved_windows::copy(state, command, op, &renamings);
     let renamed = renames::apply(state, command, &op.put, &renamings);
     renamed.formers.values().flatten().for_each(|old| note_probe(old, &mut probes));
     let mut changes = delete(state, command, op, &mut probes);

@@ -41,7 +41,7 @@ pub(super) fn on_resources_changed(state: &mut State, changes: &[ResourceChange]
     }
 }
 
-/// Gives the pauses of a probe its new name. A maintenance cannot select another namespace.
+/// Gives the pauses of a probe its new name. After a move, `moved_windows` copies them.
 pub(super) fn follow_rename(state: &mut State, renaming: Renaming<'_>) {
     if renaming.leaves_namespace() {
         return;

@@ -18,7 +18,7 @@ use crate::bounds::PLANNED_MAX;
 use crate::checks;
 use crate::checks::assign::SPOOL_AGE_US;
 use crate::fleet::{placement, rebalance};
-use crate::maintenance::{KIND, find, selects_any_of, spec_of};
+use crate::maintenance::{KIND, find, selects_any_of, spec_of, with_present_names};
 use crate::refusal::refused;
 use crate::state::renaming::Renaming;
 use crate::state::{Rule, State, audit, events, log_gap};
@@ -42,7 +42,7 @@ pub(crate) const WINDOWS_MAX: usize = 100_000;
 /// Maximum number of windows that begin, end or are forgotten in one command.
 const WINDOWS_PER_COMMAND: usize = 100;
 
-fn is_recurring(spec: &MaintenanceSpec) -> bool {
+pub(super) fn is_recurring(spec: &MaintenanceSpec) -> bool {
     !spec.cron.is_empty()
 }
 
@@ -66,7 +66,7 @@ fn single_window(time: CalendarTime<'_>, spec: &MaintenanceSpec, created_at_us: 
     TimeWindow { start_us, end_us }
 }
 
-fn put(state: &mut State, window: MaintenanceWindowRecord) {
+pub(super) fn put(state: &mut State, window: MaintenanceWindowRecord) {
     if let Some(old) = state.maintenance_windows.get(&window.key()) {
         state.index.windows.remove(old);
     }
@@ -94,11 +94,19 @@ fn remove(state: &mut State, window: &MaintenanceWindowRecord) {
 }
 
 /// All windows of a maintenance, in the order of their starts.
-fn of_maintenance(state: &State, namespace: &str, name: &str) -> Vec<MaintenanceWindowRecord> {
+pub(super) fn of_maintenance(
+    state: &State,
+    namespace: &str,
+    name: &str,
+) -> Vec<MaintenanceWindowRecord> {
     state.maintenance_windows.prefix(&key::prefix(&[namespace, name])).cloned().collect()
 }
 
-fn running_of(state: &State, namespace: &str, name: &str) -> Option<MaintenanceWindowRecord> {
+pub(super) fn running_of(
+    state: &State,
+    namespace: &str,
+    name: &str,
+) -> Option<MaintenanceWindowRecord> {
     let mut windows = state.maintenance_windows.prefix(&key::prefix(&[namespace, name]));
     windows.find(|window| window.phase() == MaintenancePhase::Running).cloned()
 }
@@ -131,14 +139,14 @@ fn take_effect(state: &mut State, namespace: &str, specs: &[&MaintenanceSpec]) {
     }
 }
 
-/// Begins a maintenance window. The window gets its own copy of the maintenance's current
-/// specification.
+/// Begins a window. It gets its own copy of the maintenance's specification, with present names.
 fn begin(state: &mut State, window: MaintenanceWindowRecord) {
     let maintenance = find(state, KIND, &window.namespace, &window.maintenance);
-    let Some(spec) = maintenance.and_then(spec_of).cloned() else {
+    let Some(spec) = maintenance.and_then(spec_of) else {
         remove(state, &window);
         return;
     };
+    let spec = with_present_names(state, &window.namespace, spec);
     let length = duration(window.end_us.saturating_sub(window.start_us).max(0) as u64);
     let reason = if spec.reason.is_empty() { "" } else { ": " };
     note_event(state, &window, format!("begins, for {length}{reason}{}", spec.reason));
@@ -236,7 +244,8 @@ pub(crate) fn on_put(state: &mut State, old: Option<&Resource>, new: &Resource) 
     let Some(spec) = spec_of(new) else { return };
     let (namespace, name) = (&new.namespace, &new.name);
     if let Some(window) = running_of(state, namespace, name) {
-        change_running(state, window, spec);
+        let present = with_present_names(state, namespace, spec);
+        change_running(state, window, &present);
     }
     if old.and_then(spec_of).is_some_and(|old| schedule(old) == schedule(spec)) {
         return;

@@ -5,7 +5,6 @@
 
 use probity_proto::ResourceKind;
 use probity_proto::bugs::{self, Bug};
-use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
 use crate::alerting::muting::{dependents, silences};
@@ -49,7 +48,8 @@ pub(crate) fn ended_in_maintenance(state: &State, episode: &EpisodeRecord) -> bo
     past.filter(has_last_run).any(|window| {
         let kind = ResourceKind::Maintenance.name();
         let resource = maintenance::find(state, kind, namespace, &window.maintenance);
-        matches!(resource.and_then(|r| r.spec.as_ref()), Some(Spec::Maintenance(spec))
-            if spec.suppress_notifications && maintenance::selects_slo(spec, slo, probe))
+        let Some(spec) = resource.and_then(maintenance::spec_of) else { return false };
+        let spec = maintenance::with_present_names(state, namespace, spec);
+        spec.suppress_notifications && maintenance::selects_slo(&spec, slo, probe)
     })
 }

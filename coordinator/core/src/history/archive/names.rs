@@ -14,6 +14,7 @@ use probity_proto::{ResourceKind, key};
 
 use super::reader::Filter;
 use crate::history::tier::Tier;
+use crate::maintenance;
 use crate::state::renaming::Renaming;
 use crate::state::slos::slo_name;
 use crate::state::{State, resource_key, shares};
@@ -167,9 +168,20 @@ pub(crate) fn rename(state: &mut State, Renaming { from, to }: Renaming<'_>) {
         name: key.name.clone(),
         since: now,
         former,
+        present_name: String::new(),
     };
-    let old = state.past_names.put(record(from, Vec::new())).unwrap_or_default();
+    let present_name = if from.namespace == to.namespace { to.name.as_str() } else { "" };
+    let left = PastNamesRecord { present_name: present_name.to_owned(), ..record(from, Vec::new()) };
+    let old = state.past_names.put(left).unwrap_or_default();
     let mut former = old.former;
+    for name in former.iter().filter(|name| name.namespace == from.namespace) {
+        let key = path_key([&from.kind, &name.name, &name.namespace]);
+        if let Some(earlier) = state.past_names.get_mut(&key)
+            && earlier.present_name == from.name
+        {
+            present_name.clone_into(&mut earlier.present_name);
+        }
+    }
     former.push(PastName {
         namespace: from.namespace.clone(),
         name: from.name.clone(),
@@ -180,9 +192,18 @@ pub(crate) fn rename(state: &mut State, Renaming { from, to }: Renaming<'_>) {
     state.past_names.put(record(to, former));
 }
 
+/// Whether a maintenance still selects a renamed resource by this name.
+fn is_in_maintenance(state: &State, record: &PastNamesRecord) -> bool {
+    let all = state.resources.prefix(&key::prefix(&[maintenance::KIND, &record.namespace]));
+    !record.present_name.is_empty()
+        && all.filter_map(maintenance::spec_of).any(|spec| spec.names.contains(&record.name))
+}
+
 /// Removes the renames that are older than all archived records.
 pub(in crate::history) fn expire(state: &mut State, is_expired: fn(&State, Tier, i64) -> bool) {
-    let is_old = |one: &&PastNamesRecord| is_expired(state, Tier::HOURS, changed_at_us(one));
+    let is_old = |one: &&PastNamesRecord| {
+        is_expired(state, Tier::HOURS, changed_at_us(one)) && !is_in_maintenance(state, one)
+    };
     for key in Vec::from_iter(state.past_names.iter().filter(is_old).map(Record::key)) {
         state.past_names.remove(&key);
     }
