@@ -47,7 +47,7 @@ pub use resources::diff::diff;
 pub use serve::answer::{Answer, slot};
 pub use serve::boxed::{
     Read, answer, compliance, histories, incident, latest_runs, monthly_report, newest_runs,
-    objects, probe_list, slo_events, status, survey, total, uptime, wall, zone_table,
+    objects, probe_events, probe_list, slo_events, status, survey, total, uptime, wall, zone_table,
 };
 #[cfg(any(test, feature = "fixed-state"))]
 pub use serve::fixed_state::FixedState;

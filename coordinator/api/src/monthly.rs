@@ -112,7 +112,7 @@ impl Selected {
         let Selected { scope, query, names } = self;
         if scope.may_read(namespace) && query.namespace.as_deref().is_none_or(|n| n == namespace) {
             let subject = format!("{}/{name}", kind.name());
-            names.add(state, namespace, &subject, |former| scope.may_read(former));
+            names.add(state, namespace, &subject);
         }
     }
 }

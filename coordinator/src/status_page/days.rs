@@ -51,7 +51,7 @@ pub(super) async fn read(
     let look = node.query(move |state, _| {
         let mut names = Names::default();
         for (namespace, probe) in probes(&service) {
-            names.add(state, namespace, &format!("Probe/{probe}"), |_| true);
+            names.add(state, namespace, &format!("Probe/{probe}"));
         }
         let recent = Vec::from_iter(state.game_days.iter().filter_map(|d| felt_time(d, &names)));
         let since_us = state.now() - DAYS * 24 * HOUR_S * 1_000_000;

@@ -130,7 +130,7 @@ impl Reader {
         probe: &str,
     ) -> Result<Surroundings, Problem> {
         let (namespace, probe, node) = (namespace.to_owned(), probe.to_owned(), &self.shared.node);
-        let found = node.query(move |state, _| surroundings::of_probe(state, &namespace, &probe));
+        let found = api::probe_events(node, self.scope.clone(), namespace, probe);
         let trace_url = self.shared.operator.config.links.trace_url.clone();
         Ok(Surroundings { trace_url, ..found.await? })
     }

@@ -7,7 +7,7 @@ use probity_rpc::v1::{AcknowledgeAlertRequest, AnnotateRequest};
 use serde_json::json;
 
 use crate::args::{AckArgs, Format, IncidentCommand};
-use crate::client::api::{Api, print_answer, request_id};
+use crate::client::api::{Api, parse, print_answer, request_id};
 use crate::client::kind::Kind;
 use crate::cmd::shared::why;
 use crate::render::alert_cells::{held_by, outage_length, outage_span};
@@ -32,6 +32,7 @@ const EVENT_COLUMNS: &[Column<IncidentEvent>] =
 
 pub(crate) async fn run(api: &mut Api, command: IncidentCommand, format: Format) -> Outcome {
     let IncidentCommand::Note { number, text } = command;
+    follow_move(api, number).await?;
     let request = AnnotateRequest {
         request_id: request_id(),
         namespace: api.namespace.clone(),
@@ -43,6 +44,18 @@ pub(crate) async fn run(api: &mut Api, command: IncidentCommand, format: Format)
     let value = json!({"name": reply.name, "namespace": reply.namespace});
     print_result(format, &value, || vec![format!("note added to incident {number}")]);
     Ok(ExitCode::SUCCESS)
+}
+
+/// Switches `api` to the namespace of an incident whose alerts have all moved there.
+pub(super) async fn follow_move(api: &mut Api, number: u64) -> Result<(), Fail> {
+    let path = api.item_path(Kind::Incident, &number.to_string());
+    let Some(value) = api.find(&path).await? else { return Ok(()) };
+    let Object { metadata, status, .. }: Object<Incident> = parse(&value)?;
+    let has_left = status.alerts.iter().all(|alert| alert.metadata.namespace != api.namespace);
+    if has_left && status.alerts.len() == status.alert_count {
+        api.namespace = metadata.namespace;
+    }
+    Ok(())
 }
 
 pub(super) async fn ack(api: &mut Api, number: u64, args: AckArgs, format: Format) -> Outcome {

@@ -112,5 +112,9 @@ async fn find_incident(api: &mut Api, name: &Name) -> Result<Option<u64>, Fail> 
         let episode: Object<Episode> = parse(&lookup::read(api, name).await?)?;
         return Ok(Some(episode.status.incident));
     }
-    Ok(if name.kind == Kind::Incident { name.name.parse().ok() } else { None })
+    let number = if name.kind == Kind::Incident { name.name.parse().ok() } else { None };
+    if let Some(number) = number {
+        incident::follow_move(api, number).await?;
+    }
+    Ok(number)
 }

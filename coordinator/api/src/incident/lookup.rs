@@ -8,7 +8,7 @@ use probity_coordinator_node::{Live, ProposeError};
 use probity_core::State;
 use probity_core::alerting::failure::HasFailure;
 use probity_core::alerting::incidents::{self, Incident, archive};
-use probity_core::history::archive::{Filter, Reader, decode};
+use probity_core::history::archive::{Filter, Reader, Successors, decode};
 use probity_proto::v1::{AnnotationRecord, ArchiveKind, ArchivedRecord, EpisodeRecord, MetaRecord};
 
 use super::packer::Packer;
@@ -93,7 +93,7 @@ impl Asked {
 enum Location<T> {
     State(Option<Draft<T>>, Box<Notes>),
     /// With the parts that are still in the state.
-    Archive(Box<Reader>, Box<MetaRecord>, Vec<ArchivedRecord>),
+    Archive(Box<Reader>, Box<MetaRecord>, Successors, Vec<ArchivedRecord>),
 }
 
 /// The search for the notes that a rendered incident lacks.
@@ -131,12 +131,13 @@ pub(crate) async fn read<T: Send + 'static>(
     let mut missing = format!("no incident \"{number}\" in namespace {namespace:?}");
     let found = match location {
         Location::State(shown, notes) => shown.map(|shown| (shown, notes)),
-        Location::Archive(reader, meta, recent) => {
+        Location::Archive(reader, meta, successors, recent) => {
             let own = asked.clone();
             let open = move |mut parts: Vec<ArchivedRecord>| {
                 let order = parts.first()?.order;
                 parts.extend(recent.iter().filter(|part| part.order == order).cloned());
-                Some(archive::open(&meta, &parts)).filter(|state| own.find(state).is_some())
+                Some(archive::open(&meta, &successors, &parts))
+                    .filter(|state| own.find(state).is_some())
             };
             let mut matches = search(node, *reader, open).await?;
             missing += &describe_missing(matches.missing_files);
@@ -167,7 +168,8 @@ fn locate<T>(
     let subjects = vec![format!("Incident/{number}")];
     let mut reader =
         Reader::new(Filter { subjects, ..Filter::all(ArchiveKind::Incident) }, i64::MIN);
-    reader.refresh(state, |namespace| asked.scope.may_read(namespace));
+    let successors = Successors::of(state);
+    reader.refresh(state, |share| successors.leads_to(share, |to| asked.scope.may_read(to)));
     let rank = Reader::rank(ArchiveKind::Incident, number as i64);
     let parts = match recent {
         Some(closed) if closed.resolved_at_us().is_some() && reader.has_incident(rank) => {
@@ -183,7 +185,8 @@ fn locate<T>(
         }
         None => Vec::new(),
     };
-    ControlFlow::Break(Location::Archive(Box::new(reader), Box::new(state.meta().clone()), parts))
+    let meta = Box::new(state.meta().clone());
+    ControlFlow::Break(Location::Archive(Box::new(reader), meta, successors, parts))
 }
 
 /// Gives an archived incident the notes and the resources' texts that the state has, and renders

@@ -73,8 +73,9 @@ fn render(
     asked: &Asked,
 ) -> Option<(Incident, Vec<EpisodeRecord>)> {
     let (namespace, number) = (asked.namespace.as_str(), asked.number);
-    let asked = incident.own().filter(|episode| episode.namespace == namespace);
-    let asked = asked.min_by_key(|episode| episode.number != number)?.clone();
+    // After a move, no alert is in the namespace of the link.
+    let asked =
+        incident.own().min_by_key(|e| (e.namespace != namespace, e.number != number))?.clone();
     let summary = incidents::Summary::of(state, incident);
     let main = summary.main_alert();
     let probe = news::probe_of(state, main);

@@ -26,7 +26,15 @@ const PROBER_ENTRIES_MAX: usize = 20;
 /// The namespace and the subject of the notes on any episode of an incident.
 pub(super) fn note_subjects(incident: &Incident<'_>) -> BTreeSet<(String, String)> {
     let numbers = incident.own().flat_map(|e| [(e, e.number), (e, incident.number())]);
-    numbers.map(|(e, number)| (e.namespace.clone(), format!("Incident/{number}"))).collect()
+    let mut subjects = BTreeSet::new();
+    for (episode, number) in numbers {
+        // A note stays in the namespace in which it was written before a move.
+        let former = episode.former_ids.iter().filter_map(|id| id.split('/').next());
+        for namespace in former.chain([episode.namespace.as_str()]) {
+            subjects.insert((namespace.to_owned(), format!("Incident/{number}")));
+        }
+    }
+    subjects
 }
 
 /// The notes in the state that have one of these subjects, oldest first.
@@ -299,7 +307,7 @@ mod tests {
             state.load(EpisodeRecord::TABLE, &episode.id, &stored).expect("an episode");
         }
         let parts = incidents::archive::pack(&state, state.episodes.iter());
-        let archived = incidents::archive::open(state.meta(), &parts);
+        let archived = incidents::archive::open(state.meta(), &Default::default(), &parts);
 
         for state in [&state, &*archived] {
             let timeline = of_first(state);

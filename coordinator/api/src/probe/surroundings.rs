@@ -1,15 +1,19 @@
 //! Reads what happened around a probe: alerts, game days, maintenance and deploys. The probe's
 //! charts and incident pages show these events. This module also reads the instructions for
-//! handling an alert. All data comes from the probe's own namespace.
+//! handling an alert.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
+use std::ops::ControlFlow;
+use std::sync::Arc;
 
+use probity_coordinator_node::{Live, ProposeError};
 use probity_core::alerting::failure::HasFailure;
 use probity_core::alerting::incidents::{self, Incident};
 use probity_core::alerting::outage::{Outage, Status};
 use probity_core::alerting::{AlertSource, HasSource, context, news, words};
 use probity_core::checks::details;
+use probity_core::history::archive::Names;
 use probity_core::{State, checks, maintenance, pair_prefix, resource_key, slo};
 use probity_pages::surroundings::{Event, EventKind, Surroundings};
 use probity_proto::v1::*;
@@ -18,6 +22,9 @@ use probity_proto::{ResourceKind, key};
 use super::edits;
 use crate::health::evidence;
 use crate::read::convert::{time, timestamp};
+use crate::read::incremental::StateReader;
+use crate::read::named_records::{GameDaySearch, IncidentSearch};
+use crate::read::scope::Scope;
 
 /// Maximum number of events of each kind. The newest ones are read.
 pub(crate) const EVENTS_MAX: usize = 100;
@@ -27,15 +34,42 @@ const CHECKS_MAX: usize = 200;
 /// The starts of a game day and of an outage that it caused can differ by this many seconds.
 const SAME_START_S: i64 = 30;
 
-/// Returns what happened around a probe, such as alerts, game days and maintenance windows. The
+/// Reads what happened around a probe, such as alerts, game days and maintenance windows. The
 /// result is empty if the probe does not exist.
-pub fn of_probe(state: &State, namespace: &str, name: &str) -> Surroundings {
-    let days = state.game_days.prefix(&key::prefix(&[namespace]));
-    let days = days.filter(|day| day.accounts.iter().any(|account| account.probe == name));
-    of_probe_with(state, namespace, name, days.filter_map(game_day).collect(), Vec::new())
+pub(crate) async fn read(
+    node: &impl StateReader,
+    scope: Scope,
+    namespace: String,
+    name: String,
+) -> Result<Surroundings, ProposeError> {
+    let own = (namespace.clone(), format!("Probe/{name}"));
+    let look = move |state: &State, _: &Live<'_>| {
+        let names = Arc::new(Names::of(state, Some(own.0.as_str()), &own.1));
+        let days = GameDaySearch::new(state, &names, i64::MIN..i64::MAX);
+        let incidents = IncidentSearch::new(state, names.clone(), i64::MIN..i64::MAX);
+        let event_of = move |day: &GameDayRecord| {
+            let is_seen = names.were_in(day) && scope.may_read(&day.plan.as_ref()?.namespace);
+            if is_seen { game_day(day) } else { None }
+        };
+        let recent = Vec::from_iter(state.game_days.iter().filter_map(&event_of));
+        (recent, event_of, days, incidents)
+    };
+    let (mut events, event_of, days, incidents) =
+        node.read_state("api::surroundings", look).await?;
+    events.extend(days.find(node, EVENTS_MAX, event_of).await?);
+    let probe = name.clone();
+    let see = move |found: &mut Vec<Event>, state: &State, archived: &Incident<'_>| {
+        found.extend(incident(state, archived, &probe));
+        if found.len() < EVENTS_MAX { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    };
+    let (archived, _) = incidents.fold(node, Vec::new(), see).await?;
+    let look = move |state: &State, _: &Live<'_>| {
+        of_probe_with(state, &namespace, &name, events, archived)
+    };
+    node.read_state("api::surroundings", look).await
 }
 
-/// Like [`of_probe`], with the game days in `events`, and with `archived` incidents.
+/// What happened around a probe, with the game days in `events`, and with `archived` incidents.
 pub(crate) fn of_probe_with(
     state: &State,
     namespace: &str,

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use probity_coordinator_node::ProposeError;
 use probity_core::State;
 use probity_core::alerting::incidents::{self, Incident, archive};
-use probity_core::history::archive::{Names, Reader};
+use probity_core::history::archive::{Names, Reader, Successors};
 use probity_proto::v1::{ArchiveKind, ArchivedGameDay, ArchivedRecord, GameDayRecord, MetaRecord};
 use prost::Message;
 
@@ -27,6 +27,7 @@ pub(crate) struct IncidentSearch {
     names: Arc<Names>,
     reader: Reader,
     meta: MetaRecord,
+    successors: Successors,
     /// The wanted alerts that the state has of closed incidents, by the incident's number.
     recent_parts: BTreeMap<u64, Vec<ArchivedRecord>>,
     /// An open incident is shown with the alerts that the state has.
@@ -52,7 +53,10 @@ impl IncidentSearch {
                 open.insert(number);
             }
         }
-        IncidentSearch { names, reader, meta: state.meta().clone(), recent_parts, open }
+        let meta = state.meta().clone();
+        let successors =
+            if reader.is_empty() { Successors::default() } else { Successors::of(state) };
+        IncidentSearch { names, reader, meta, successors, recent_parts, open }
     }
 
     /// Calls `see` with the wanted alerts of each incident, the latest first. They include those
@@ -76,7 +80,8 @@ impl IncidentSearch {
                     continue;
                 }
                 parts.extend(self.recent_parts.remove(&number).unwrap_or_default());
-                let state = archive::open_about(&self.meta, &parts, Some(&*self.names));
+                let state =
+                    archive::open_about(&self.meta, &self.successors, &parts, Some(&*self.names));
                 let Some(incident) = incidents::all(&state).remove(&number) else { continue };
                 if see(&mut sum, &state, &incident).is_break() {
                     break;

@@ -68,6 +68,16 @@ pub fn compliance<'a>(
     Box::pin(crate::slo::compliance::list(node, scope, asked))
 }
 
+/// Reads what happened around a probe. The caller checks the right to read its namespace.
+pub fn probe_events(
+    node: &Node,
+    scope: Scope,
+    namespace: String,
+    name: String,
+) -> Read<'_, probity_pages::surroundings::Surroundings> {
+    Box::pin(crate::probe::surroundings::read(node, scope, namespace, name))
+}
+
 /// Reads what happened around an objective. The caller checks the right to read its namespace.
 pub fn slo_events<'a>(
     node: &'a Node,

@@ -11,7 +11,7 @@ use probity_api::AsOf;
 use probity_coordinator_node::history_files::HistoryFiles;
 use probity_coordinator_node::{Live, ProposeError, dates};
 use probity_core::alerting::incidents::{Incident, all, archive};
-use probity_core::history::archive::{Filter, Names, Reader, decode};
+use probity_core::history::archive::{Filter, Names, Reader, Successors, decode};
 use probity_core::{Key, Record, State, gameday, number_key, path_key};
 use probity_proto::v1::*;
 
@@ -82,6 +82,8 @@ struct Selection {
     filter: Filter,
     /// For incidents: the subject of the query, with its former names.
     names: Option<Names>,
+    /// For incidents: the present names of archived alerts.
+    successors: Successors,
 }
 
 impl Selection {
@@ -134,10 +136,10 @@ impl Selection {
         match self.past {
             Past::Incidents => {
                 let Some(first) = records.first() else { return Vec::new() };
-                let state = archive::open(meta, records);
+                let state = archive::open(meta, &self.successors, records);
                 let found = all(&state).remove(&(first.order as u64));
                 let names = self.names.as_ref();
-                let named = names.map(|names| archive::open_about(meta, records, Some(names)));
+                let named = names.map(|names| archive::open_about(meta, &self.successors, records, Some(names)));
                 let is_wanted = |episode: &EpisodeRecord| match &named {
                     Some(named) => named.episodes.get(&episode.id).is_some(),
                     None => self.query.includes(&episode.namespace),
@@ -196,14 +198,14 @@ pub(crate) async fn list(
         from = from.max(Some((i64::try_from(after).unwrap_or(i64::MAX), Key::default())));
     }
     let subject = query.subject.clone().filter(|_| past == Past::Incidents);
-    let (namespace, scope) = (query.namespace.clone(), query.scope.clone());
+    let namespace = query.namespace.clone();
     let look = move |state: &State, live: &Live<'_>| {
-        let names = subject.map(|subject| {
-            Names::of(state, namespace.as_deref(), &subject, |of| scope.may_read(of))
-        });
-        (as_of(state, live), live.now_us, state.meta().clone(), names)
+        let names = subject.map(|subject| Names::of(state, namespace.as_deref(), &subject));
+        let successors =
+            if past == Past::Incidents { Successors::of(state) } else { Successors::default() };
+        (as_of(state, live), live.now_us, state.meta().clone(), names, successors)
     };
-    let (fresh, now_us, meta, names) = node.read_state("api::past::list", look).await?;
+    let (fresh, now_us, meta, names, successors) = node.read_state("api::past::list", look).await?;
     let [since_us, until_us] = query.span.dates_us(dates::date_us(now_us));
     let time_us =
         since_us.map_or(i64::MIN, dates::log_us)..until_us.map_or(i64::MAX, dates::log_us);
@@ -211,7 +213,7 @@ pub(crate) async fn list(
         Some(names) => names.filter(past.kind(), time_us),
         None => Filter {
             kind: past.kind(),
-            namespace: query.namespace.clone(),
+            namespaces: query.namespace.iter().flat_map(|of| successors.origins(of)).collect(),
             time_us,
             subjects: Vec::from_iter(query.subject.clone().filter(|_| past == Past::Audit)),
         },
@@ -226,7 +228,7 @@ pub(crate) async fn list(
         files: node.history_files(),
         meta,
         page: Page::new(query.size, query.form),
-        selection: Selection { past, query, filter, names },
+        selection: Selection { past, query, filter, names, successors },
     };
     let List { page, reader, .. } = run(node, list).await?;
     Ok(Ok((Content::Page(page), AsOf { missing_files: reader.missing_files, ..fresh })))
@@ -236,7 +238,8 @@ impl IncrementalRead for List {
     const DIGESTS: bool = true;
 
     fn read_next(&mut self, state: &State, _: &Live<'_>, turn: &mut TimeSlice) -> bool {
-        self.reader.refresh(state, |namespace| self.selection.may_read(namespace));
+        let may_read = |namespace: &str| self.selection.may_read(namespace);
+        self.reader.refresh(state, |share| self.selection.successors.leads_to(share, may_read));
         let is_done = match self.selection.past {
             Past::Incidents => self.pick_incidents(state, turn),
             Past::GameDays => self.pick_game_days(state, turn),
@@ -365,7 +368,7 @@ pub(crate) async fn game_day(
     name: &str,
 ) -> Result<Result<Picked, ViewError>, ProposeError> {
     let filter = Filter {
-        namespace: Some(namespace.to_owned()),
+        namespaces: vec![namespace.to_owned()],
         subjects: vec![format!("GameDay/{name}")],
         ..Filter::all(ArchiveKind::GameDay)
     };

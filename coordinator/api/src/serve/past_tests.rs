@@ -213,13 +213,54 @@ fn archived_incident_is_found_under_the_present_name() {
         ("namespace=shop&for=Probe/store", "viewer:shop", vec![7]),
         ("namespace=pay&for=Probe/till", "viewer", vec![8]),
         ("for=probe/till", "viewer", vec![8]),
-        ("for=Probe/till", "viewer:pay", vec![]),
+        ("for=Probe/till", "viewer:pay", vec![8]),
         ("for=Probe/till", "viewer:shop", vec![]),
+        ("for=Probe/web-8", "viewer", vec![]),
+        ("namespace=pay", "viewer", vec![8]),
+        ("", "viewer:pay", vec![8]),
+        (
+            "namespace=shop&since=2026-06-01T06:30:00Z&until=2026-06-01T09:30:00Z",
+            "viewer",
+            vec![9, 7],
+        ),
     ] {
         let listed = numbers(&fixed, &format!("incidents?{query}"), grant);
 
         assert_eq!(listed, expected, "{query} as {grant}");
     }
+}
+
+#[test]
+fn archived_incident_moves_with_its_probe_and_its_notes() {
+    let mut lab = with_incidents();
+    lab.annotate("Incident/8", "the till was off");
+    lab.trim();
+
+    lab.rename("shop/web-8", "pay/till");
+
+    let fixed = lab.fixed();
+    for (path, grant) in [("incidents/pay/8", "viewer:pay"), ("incidents/shop/8", "viewer")] {
+        let incident = read(&fixed, path, grant);
+        assert_eq!(incident["metadata"]["namespace"], "pay", "{path}");
+        let text = incident.to_string();
+        assert!(text.contains("the till was off") && !text.contains("web-8"), "{text}");
+    }
+    assert!(fixed.read("/api/v1/incidents/shop/8", &scope("viewer:shop")).is_err());
+}
+
+#[test]
+fn chart_of_a_probe_has_its_archived_incident() {
+    let mut lab = with_incidents();
+    lab.trim();
+    lab.rename("shop/web-8", "pay/till");
+
+    let fixed = lab.fixed();
+    let [namespace, name] = ["pay", "till"].map(str::to_owned);
+    let found =
+        FixedState::done(crate::surroundings::read(&fixed, scope("viewer:pay"), namespace, name));
+
+    let marks = found.events.iter().filter(|event| !event.incidents.is_empty());
+    assert_eq!(Vec::from_iter(marks.map(|event| event.path.as_str())), ["/incidents/pay/8"]);
 }
 
 #[test]

@@ -41,6 +41,8 @@ struct Objective {
     /// Its probe, or without one the objective that has its alerts.
     source: Arc<Names>,
     own: Names,
+    /// A game day stays in its namespace, which the reader may not see.
+    scope: Scope,
     has_probe: bool,
     /// Whether it is a part of a composite.
     is_part: bool,
@@ -51,7 +53,7 @@ struct Objective {
 impl Objective {
     fn of(state: &State, scope: &Scope, namespace: &str, name: &str) -> Option<Objective> {
         let (_, spec) = slo::find(state, namespace, name)?;
-        let names = |of: String| Names::of(state, Some(namespace), &of, |ns| scope.may_read(ns));
+        let names = |of: String| Names::of(state, Some(namespace), &of);
         let owner = owner_of(state, namespace, name);
         let has_probe = !spec.probe.is_empty();
         let source =
@@ -59,6 +61,7 @@ impl Objective {
         Some(Objective {
             source: Arc::new(names(source)),
             own: names(format!("SLO/{name}")),
+            scope: scope.clone(),
             has_probe,
             is_part: owner != name,
             unit: slo::unit(spec),
@@ -67,7 +70,9 @@ impl Objective {
     }
 
     fn game_day(&self, day: &GameDayRecord) -> Option<GameDay> {
-        let plan = day.plan.as_ref().filter(|plan| self.source.has_namespace(&plan.namespace))?;
+        let plan = day.plan.as_ref().filter(|plan| {
+            self.source.has_namespace(&plan.namespace) && self.scope.may_read(&plan.namespace)
+        })?;
         let has = |names: &Names, kind: &str, name: &str| {
             names.had_at(&plan.namespace, &format!("{kind}/{name}"), day.started_at_us)
         };

@@ -53,8 +53,11 @@ impl OperatorService {
         }
         // A token that may only annotate has no right to read.
         let scope = Scope::of(&Caller::local(String::new()));
-        let archived = api::incident(&self.node, &scope, namespace, number).await?;
-        archived.map(drop).map_err(|_| Status::not_found(missing))
+        let archived = api::incident(&self.node, &scope, namespace.clone(), number).await?;
+        if !archived.is_ok_and(|found| found.asked.namespace == namespace) {
+            return Err(Status::not_found(missing));
+        }
+        Ok(())
     }
 }
 

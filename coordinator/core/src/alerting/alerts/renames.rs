@@ -10,15 +10,18 @@
 
 use std::collections::BTreeMap;
 
+use probity_proto::ResourceKind;
 use probity_proto::v1::alert_evidence::{Burn, Problem};
 use probity_proto::v1::*;
 
 use super::labels;
 use super::permit::{self, episodes_mut};
 use crate::alerting::{AlertSource, HasSource};
+use crate::history::archive::Successors;
 use crate::state::State;
 use crate::state::episode_index::Naming;
 use crate::state::renaming::Renaming;
+use crate::state::slos::slo_name;
 use crate::table::{Key, Record, pair_prefix, path_key};
 
 /// An episode remembers its ids of this many moves.
@@ -59,14 +62,60 @@ pub(crate) fn follow_service(state: &mut State, slo: &Resource, service: &str) {
     let all = prefixes.iter().flat_map(|prefix| state.episodes.prefix(prefix));
     let moved = all.filter(|e| !e.is_left_behind && same.has_source(e.source()));
     for id in Vec::from_iter(moved.map(Record::key)) {
-        permit::reindex(state, &id, |episode| {
-            let Some(label) = episode.labels.get_mut("service") else { return };
-            let old = std::mem::replace(label, service.to_owned());
-            if let Some(burn) = burn_of(episode).filter(|burn| burn.service == old) {
-                service.clone_into(&mut burn.service);
-            }
-        });
+        permit::reindex(state, &id, |episode| set_service(episode, service));
     }
+}
+
+fn set_service(episode: &mut EpisodeRecord, service: &str) {
+    let Some(label) = episode.labels.get_mut("service") else { return };
+    let old = std::mem::replace(label, service.to_owned());
+    if let Some(burn) = burn_of(episode).filter(|burn| burn.service == old) {
+        service.clone_into(&mut burn.service);
+    }
+}
+
+/// Gives an episode the renames that came after its record, with this serial number, was archived.
+pub(crate) fn follow_archived(
+    successors: &Successors,
+    serial: u64,
+    mut episode: EpisodeRecord,
+) -> EpisodeRecord {
+    if episode.is_left_behind {
+        return episode;
+    }
+    let burn_probe = burn_of(&mut episode).map(|burn| burn.probe.clone()).unwrap_or_default();
+    let find = |kind: ResourceKind, name: &str| {
+        successors.find(kind, [episode.namespace.as_str(), name], serial)
+    };
+    let (of_probe, own) = match episode.source() {
+        AlertSource::Slo(name) => {
+            (find(ResourceKind::Probe, &burn_probe), find(ResourceKind::Slo, slo_name(name)))
+        }
+        AlertSource::Probe { probe, .. }
+        | AlertSource::Targets(probe)
+        | AlertSource::Drills(probe) => {
+            let found = find(ResourceKind::Probe, probe);
+            (found, found)
+        }
+        AlertSource::Prober(_)
+        | AlertSource::Fleet
+        | AlertSource::Member(_)
+        | AlertSource::Receiver(_)
+        | AlertSource::Scenario(_) => (None, None),
+    };
+    if let Some(probe) = of_probe {
+        rename_probe(&mut episode, Renaming { from: &probe.from, to: &probe.to });
+    }
+    let Some(own) = own else { return episode };
+    let renaming = Renaming { from: &own.from, to: &own.to };
+    let mut new = renamed(renaming, &episode);
+    if renaming.leaves_namespace() {
+        enter_namespace(&mut new, &episode.id);
+    }
+    if let Some(service) = &own.service {
+        set_service(&mut new, service);
+    }
+    new
 }
 
 fn is_of_slo(state: &State, outage: &OutageRecord, subject: &OutageSubject) -> bool {
@@ -109,25 +158,27 @@ fn burn_of(episode: &mut EpisodeRecord) -> Option<&mut Burn> {
 
 /// Gives the closed outages of a probe its new name, and lets its burn alerts find the open ones.
 fn follow_probe(state: &mut State, renaming: Renaming<'_>) {
-    let Renaming { from, to } = renaming;
+    let from = renaming.from;
     let ids = state.index.episodes.naming(Naming::Probe, &from.namespace, &from.name);
     let ids: Vec<Key> = ids.cloned().collect();
     for id in ids {
-        permit::reindex(state, &id, |episode| {
-            if episode.is_left_behind {
-                return;
-            }
-            for part in episode.closed.iter_mut().flat_map(|closed| &mut closed.parts) {
-                part.check = renaming.check(&part.check);
-            }
-            let Some(burn) = burn_of(episode) else { return };
-            if !renaming.leaves_namespace() {
-                burn.probe.clone_from(&to.name);
-            } else if burn.unit() == CountUnit::Runs {
-                let ResourceKey { namespace, name, .. } = to.clone();
-                episode.moved_subject = Some(MovedSubject { namespace, name });
-            }
-        });
+        permit::reindex(state, &id, |episode| rename_probe(episode, renaming));
+    }
+}
+
+fn rename_probe(episode: &mut EpisodeRecord, renaming: Renaming<'_>) {
+    if episode.is_left_behind {
+        return;
+    }
+    for part in episode.closed.iter_mut().flat_map(|closed| &mut closed.parts) {
+        part.check = renaming.check(&part.check);
+    }
+    let Some(burn) = burn_of(episode) else { return };
+    if !renaming.leaves_namespace() {
+        burn.probe.clone_from(&renaming.to.name);
+    } else if burn.unit() == CountUnit::Runs {
+        let ResourceKey { namespace, name, .. } = renaming.to.clone();
+        episode.moved_subject = Some(MovedSubject { namespace, name });
     }
 }
 

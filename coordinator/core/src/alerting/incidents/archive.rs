@@ -11,9 +11,9 @@ use prost::Message;
 
 use super::view::own_number;
 use crate::alerting::HasSource;
-use crate::alerting::alerts::{definitions, retention};
+use crate::alerting::alerts::{definitions, renames, retention};
 use crate::alerting::outages::closing;
-use crate::history::archive::{Names, decode};
+use crate::history::archive::{Names, Successors, decode};
 use crate::state::archive::{self, pack_subjects};
 use crate::state::{Rule, State};
 use crate::table::pair_prefix;
@@ -125,13 +125,15 @@ fn pack_part(
 }
 
 /// Returns a state that has only these parts of an incident. `meta` gives it the cluster's time.
-pub fn open(meta: &MetaRecord, parts: &[ArchivedRecord]) -> Box<State> {
-    open_about(meta, parts, None)
+/// The alerts have their present names and namespaces, by which the caller must check rights.
+pub fn open(meta: &MetaRecord, successors: &Successors, parts: &[ArchivedRecord]) -> Box<State> {
+    open_about(meta, successors, parts, None)
 }
 
 /// Like [`open`]. With `names`, the state has only the episodes that have one of them.
 pub fn open_about(
     meta: &MetaRecord,
+    successors: &Successors,
     parts: &[ArchivedRecord],
     names: Option<&Names>,
 ) -> Box<State> {
@@ -141,14 +143,28 @@ pub fn open_about(
     for record in parts {
         let Some(part) = decode::<ArchivedIncident>(record) else { continue };
         let mut timelines = part.timelines.into_iter();
-        for episode in part.episodes {
+        // The present id of each alert that is still in the namespace of its receivers.
+        let mut ids = BTreeMap::new();
+        for old in part.episodes {
             let timeline = timelines.next().unwrap_or_default().timeline;
-            if names.is_none_or(|names| has_name(&state, &episode, names, record.serial)) {
-                retention::restore(&mut state, EpisodeRecord { timeline, ..episode });
+            if names.is_some_and(|names| !has_name(&state, &old, names, record.serial)) {
+                continue;
             }
+            let old_id = old.id.clone();
+            let episode = renames::follow_archived(successors, record.serial, old);
+            // The burn alert of a moved probe stays behind with its SLO.
+            if names.is_some_and(|names| !is_about(&state, &episode, names)) {
+                continue;
+            }
+            if episode.namespace == record.share {
+                ids.insert(old_id, episode.id.clone());
+            }
+            retention::restore(&mut state, EpisodeRecord { timeline, ..episode });
         }
         for row in part.deliveries {
-            state.outbox.put(row);
+            if let Some(episode) = ids.get(&row.episode).cloned() {
+                state.outbox.put(OutboxRecord { episode, ..row });
+            }
         }
         for event in part.prober_events {
             state.events.put(event);
@@ -224,7 +240,8 @@ mod tests {
             while numbers.len() < count
                 && let Some(rank) = reader.peek(i64::MAX, &mut load)
             {
-                let found = open(state.meta(), &reader.take(rank, &mut load));
+                let found =
+                    open(state.meta(), &Successors::default(), &reader.take(rank, &mut load));
                 numbers.extend(found.episodes.iter().map(|episode| episode.number));
             }
             (numbers, opened)

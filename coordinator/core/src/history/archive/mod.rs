@@ -12,7 +12,9 @@
 mod files;
 pub(crate) mod names;
 mod reader;
+mod successors;
 
 pub(crate) use files::{advance, next_deadline};
 pub use names::Names;
 pub use reader::{Filter, Reader, decode, namespace_of};
+pub use successors::Successors;

@@ -3,8 +3,6 @@
 //! The files of the archive never change, so an alert keeps the name with which it was archived. A
 //! game day keeps the names of its start. So each rename stores the archive's next serial number
 //! and the time, and a reader selects the former name before that moment.
-//!
-//! A reader gets the records of a former namespace only with the right to read that namespace.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -42,51 +40,35 @@ pub struct Names {
 
 impl Names {
     /// One subject in one namespace, or with `None` in all.
-    pub fn of(
-        state: &State,
-        namespace: Option<&str>,
-        subject: &str,
-        may_read: impl Fn(&str) -> bool,
-    ) -> Names {
+    pub fn of(state: &State, namespace: Option<&str>, subject: &str) -> Names {
         let mut names = Names::default();
         if let Some(namespace) = namespace {
-            names.add(state, namespace, subject, may_read);
+            names.add(state, namespace, subject);
             return names;
         }
         let subject = subject.to_ascii_lowercase();
         if let Some((kind, name, _)) = split_subject(&subject) {
             for record in state.past_names.prefix(&key::prefix(&[kind.name(), name])) {
-                if may_read(&record.namespace) {
-                    names.add(state, &record.namespace, &subject, &may_read);
-                }
+                names.add(state, &record.namespace, &subject);
             }
         }
         names.everywhere = Some(subject);
         names
     }
 
-    /// Adds a subject, with its former names in the namespaces that pass `may_read`.
-    pub fn add(
-        &mut self,
-        state: &State,
-        namespace: &str,
-        subject: &str,
-        may_read: impl Fn(&str) -> bool,
-    ) {
+    /// Adds a subject, with its former names.
+    pub fn add(&mut self, state: &State, namespace: &str, subject: &str) {
         let subject = subject.to_ascii_lowercase();
         let mut since = BEGINNING;
         if let Some((kind, name, objective)) = split_subject(&subject)
             && let Some(record) = state.past_names.get(&path_key([kind.name(), name, namespace]))
         {
-            for former in record.former.iter().filter(|former| may_read(&former.namespace)) {
+            for former in &record.former {
                 let old = format!("{}/{}{objective}", kind.name(), former.name);
                 let period = former.since.unwrap_or(BEGINNING)..former.until.unwrap_or(NEVER);
                 self.insert(&former.namespace, old.to_ascii_lowercase(), period);
             }
-            // Until another resource takes a name, it still finds the records that show it.
-            if is_used(state, record) || !record.former.is_empty() {
-                since = record.since.unwrap_or(BEGINNING);
-            }
+            since = record.since.unwrap_or(BEGINNING);
         }
         self.insert(namespace, subject, since..NEVER);
     }
@@ -117,6 +99,14 @@ impl Names {
     pub fn has_alert(&self, namespace: &str, subject: &str, serial: u64) -> bool {
         let serial = serial.min(NEVER.serial - 1);
         self.has(namespace, subject, |own| (own.start.serial..own.end.serial).contains(&serial))
+    }
+
+    /// Whether a game day has watched one of the probes.
+    pub fn were_in(&self, day: &GameDayRecord) -> bool {
+        let namespace = day.plan.as_ref().map_or("", |plan| plan.namespace.as_str());
+        let mut subjects = day.accounts.iter().map(|account| format!("Probe/{}", account.probe));
+        self.has_namespace(namespace)
+            && subjects.any(|subject| self.had_at(namespace, &subject, day.started_at_us))
     }
 
     /// Whether one of the resources had this name at a time.
@@ -171,7 +161,8 @@ pub(crate) fn rename(state: &mut State, Renaming { from, to }: Renaming<'_>) {
         present_name: String::new(),
     };
     let present_name = if from.namespace == to.namespace { to.name.as_str() } else { "" };
-    let left = PastNamesRecord { present_name: present_name.to_owned(), ..record(from, Vec::new()) };
+    let left =
+        PastNamesRecord { present_name: present_name.to_owned(), ..record(from, Vec::new()) };
     let old = state.past_names.put(left).unwrap_or_default();
     let mut former = old.former;
     for name in former.iter().filter(|name| name.namespace == from.namespace) {
@@ -248,7 +239,7 @@ mod tests {
 
     #[test]
     fn each_former_name_counts_only_for_its_time() {
-        let names = Names::of(&renamed_twice(), None, "slo/c.fast", |_| true);
+        let names = Names::of(&renamed_twice(), None, "slo/c.fast");
 
         for (namespace, subject, serial, expected) in [
             ("shop", "SLO/a.fast", 9, true),
@@ -267,15 +258,8 @@ mod tests {
 
     #[test]
     fn new_resource_does_not_inherit_the_records_of_its_name() {
-        let names = Names::of(&renamed_twice(), Some("shop"), "SLO/a", |_| true);
+        let names = Names::of(&renamed_twice(), Some("shop"), "SLO/a");
 
         assert_eq!([9, 10].map(|serial| names.has_alert("shop", "SLO/a", serial)), [false, true]);
-    }
-
-    #[test]
-    fn former_namespace_needs_the_right_to_read_it() {
-        let names = Names::of(&renamed_twice(), Some("pay"), "SLO/c", |of| of == "pay");
-
-        assert!(!names.has_namespace("shop"));
     }
 }

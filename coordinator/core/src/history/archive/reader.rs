@@ -23,8 +23,8 @@ use crate::table::{Key, number_key, path_key};
 pub struct Filter {
     /// The kind of the records.
     pub kind: ArchiveKind,
-    /// Only this namespace.
-    pub namespace: Option<String>,
+    /// Only records that were archived in one of these. Empty: all namespaces.
+    pub namespaces: Vec<String>,
     /// Only records that reach into this time.
     pub time_us: Range<i64>,
     /// Only records about one of these, such as `Probe/web`. Empty: all records.
@@ -34,7 +34,7 @@ pub struct Filter {
 impl Filter {
     /// All records of a kind.
     pub fn all(kind: ArchiveKind) -> Filter {
-        Filter { kind, namespace: None, time_us: i64::MIN..i64::MAX, subjects: Vec::new() }
+        Filter { kind, namespaces: Vec::new(), time_us: i64::MIN..i64::MAX, subjects: Vec::new() }
     }
 
     /// Whether a record that lasts from `from_us` to `until_us` reaches into the filter's time.
@@ -147,7 +147,8 @@ impl Reader {
 
     fn wants(&self, share: &str, [from_us, until_us]: [i64; 2], subjects: &[u8]) -> bool {
         let is_subject = |hash: &SubjectHash| hashes(subjects).binary_search(hash).is_ok();
-        self.filter.namespace.as_deref().is_none_or(|wanted| wanted == share)
+        let namespaces = &self.filter.namespaces;
+        (namespaces.is_empty() || namespaces.iter().any(|wanted| wanted == share))
             && self.filter.has_time(from_us, until_us)
             && (self.subjects.is_empty() || self.subjects.iter().any(is_subject))
     }
