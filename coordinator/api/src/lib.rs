@@ -46,8 +46,9 @@ pub use resources::change_review;
 pub use resources::diff::diff;
 pub use serve::answer::{Answer, slot};
 pub use serve::boxed::{
-    Read, answer, compliance, histories, incident, latest_runs, monthly_report, newest_runs,
-    objects, probe_events, probe_list, slo_events, status, survey, total, uptime, wall, zone_table,
+    Read, answer, compliance, find_archived_game_day, histories, incident, latest_runs,
+    monthly_report, newest_runs, objects, probe_events, probe_list, slo_events, status, survey,
+    total, uptime, wall, zone_table,
 };
 #[cfg(any(test, feature = "fixed-state"))]
 pub use serve::fixed_state::FixedState;

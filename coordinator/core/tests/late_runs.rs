@@ -1,8 +1,9 @@
 //! Runs that are reported late are judged by the probers that could see the target at their time.
 
-use probity_core::assign;
+use probity_core::{Record, assign};
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
+use prost::Message;
 
 use crate::common::*;
 
@@ -204,6 +205,41 @@ fn game_day_does_not_pass_if_late_runs_would_have_fired_its_alert() {
         assert_eq!(day.result(), result, "{:#?}", day.measured);
         assert_eq!(day.result_reason.contains("too late"), bad > 1, "{}", day.result_reason);
     }
+}
+
+#[test]
+fn alert_is_archived_only_when_its_probers_owe_no_runs() {
+    let mut world = world();
+    for _ in 0..12 {
+        world.pass(5 * S);
+        world.report(CHECK, "p0", Reason::ConnectRefused);
+        world.report(CHECK, "p1", Reason::ConnectRefused);
+    }
+    run(&mut world, 2_400, &["p0", "p1"]);
+    let own = world.state.episodes.iter().find(|e| e.rule == "down").expect("an alert").clone();
+    let stays_in_a_flood = |world: &mut World, numbers: std::ops::Range<u64>| {
+        for number in numbers {
+            let other = EpisodeRecord {
+                id: format!("default/probe:other/down#{number}"),
+                namespace: "default".to_owned(),
+                slo: "probe:other".to_owned(),
+                number,
+                incident: number,
+                resolved_at_us: world.time_us,
+                ..EpisodeRecord::default()
+            };
+            let stored = other.encode_to_vec();
+            world.state.load(EpisodeRecord::TABLE, &other.id, &stored).expect("an episode");
+        }
+        world.state.meta_mut().next_episode = 10_000;
+        world.state.meta_mut().is_trim_due = true;
+        run(world, 10, &["p0", "p1"]);
+        world.state.episodes.get(&own.id).is_some()
+    };
+
+    assert!(stays_in_a_flood(&mut world, 1_000..1_510));
+    report_late(&mut world, "p2", &[], Reason::Good);
+    assert!(!stays_in_a_flood(&mut world, 2_000..2_010));
 }
 
 #[test]

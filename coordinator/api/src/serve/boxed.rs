@@ -68,6 +68,17 @@ pub fn compliance<'a>(
     Box::pin(crate::slo::compliance::list(node, scope, asked))
 }
 
+/// Finds a game day in the archive. The caller checks the rights in its namespace.
+pub fn find_archived_game_day<'a>(
+    node: &'a Node,
+    namespace: &'a str,
+    name: &'a str,
+) -> Read<'a, Result<(), ViewError>> {
+    Box::pin(
+        async move { Ok(crate::serve::past::game_day(node, namespace, name).await?.map(drop)) },
+    )
+}
+
 /// Reads what happened around a probe. The caller checks the right to read its namespace.
 pub fn probe_events(
     node: &Node,

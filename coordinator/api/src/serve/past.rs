@@ -139,7 +139,8 @@ impl Selection {
                 let state = archive::open(meta, &self.successors, records);
                 let found = all(&state).remove(&(first.order as u64));
                 let names = self.names.as_ref();
-                let named = names.map(|names| archive::open_about(meta, &self.successors, records, Some(names)));
+                let named = names
+                    .map(|names| archive::open_about(meta, &self.successors, records, Some(names)));
                 let is_wanted = |episode: &EpisodeRecord| match &named {
                     Some(named) => named.episodes.get(&episode.id).is_some(),
                     None => self.query.includes(&episode.namespace),
@@ -367,21 +368,35 @@ pub(crate) async fn game_day(
     namespace: &str,
     name: &str,
 ) -> Result<Result<Picked, ViewError>, ProposeError> {
-    let filter = Filter {
-        namespaces: vec![namespace.to_owned()],
-        subjects: vec![format!("GameDay/{name}")],
-        ..Filter::all(ArchiveKind::GameDay)
-    };
+    let [own, subject] = [namespace.to_owned(), format!("GameDay/{name}")];
     let look = move |state: &State, _: &Live<'_>| {
-        let mut reader = Reader::new(filter, i64::MIN);
-        reader.refresh(state, |_| true);
-        (reader, state.meta().clone())
+        let readers = [ArchiveKind::GameDay, ArchiveKind::Note].map(|kind| {
+            let filter = Filter { subjects: vec![subject.clone()], ..Filter::all(kind) };
+            let mut reader = Reader::new(filter, i64::MIN);
+            reader.refresh(state, |of| of == own);
+            reader
+        });
+        let notes = state.annotations.iter().filter(|a| a.namespace == own && a.subject == subject);
+        (readers, Vec::from_iter(notes.cloned()), state.meta().clone())
     };
-    let (reader, meta) = node.read_state("api::past::game_day", look).await?;
+    let ([reader, of_notes], recent, meta) = node.read_state("api::past::game_day", look).await?;
+    let subject = format!("GameDay/{name}");
+    let own_note = move |records: Vec<ArchivedRecord>| {
+        decode::<AnnotationRecord>(records.first()?).filter(|note| note.subject == subject)
+    };
+    let mut notes = search(node, of_notes, own_note).await?.found;
+    notes.extend(recent);
     let key = path_key([namespace, name]);
     let convert = move |records: Vec<ArchivedRecord>| {
         let mut states = records.iter().filter_map(|one| gameday::open_archived(&meta, one));
-        states.find_map(|state| Some(game_days::with_lanes(&state, state.game_days.get(&key)?)))
+        states.find_map(|state| {
+            let mut day = state.game_days.get(&key)?.clone();
+            let ended_at_us = day.ended_at_us;
+            for note in notes.iter().filter(|note| note.at_us > ended_at_us) {
+                gameday::add_late_note(&mut day, note);
+            }
+            Some(game_days::with_lanes(&state, &day))
+        })
     };
     let matches = search(node, reader, convert).await?;
     let missing = describe_missing(matches.missing_files);

@@ -324,7 +324,7 @@ fn list_counts_the_files_that_it_lacks() {
 }
 
 #[test]
-fn archived_game_day_is_listed_after_the_recent_ones() {
+fn archived_game_day_is_listed_after_the_recent_ones_and_takes_notes() {
     let day = |name: &str, hours: i64| GameDayRecord {
         plan: Some(GameDayPlan {
             namespace: "shop".to_owned(),
@@ -337,18 +337,23 @@ fn archived_game_day_is_listed_after_the_recent_ones() {
     };
     let summary = ArchivedGameDay { day: Some(day("1", 1)), ..ArchivedGameDay::default() };
     let mut lab = Lab::new();
-    lab.state.game_days.put(day("2", 2));
+    lab.state.game_days.put(GameDayRecord { phase: GameDayPhase::Ended as i32, ..day("2", 2) });
     lab.state.meta_mut().archive = Some(ArchiveProgress { next_serial: 1, ..Default::default() });
     lab.state.archive_queue.put(ArchivedRecord {
         kind: ArchiveKind::GameDay as i32,
         share: "shop".to_owned(),
         order: START_US + HOUR_US,
+        // The hash of `GameDay/1`.
+        subjects: 0xefa6b03c_u32.to_be_bytes().to_vec().into(),
         summary: summary.encode_to_vec().into(),
         ..ArchivedRecord::default()
     });
 
     assert_eq!(numbers(&lab.fixed(), "gamedays?", "viewer:shop"), [2, 1]);
     assert_eq!(numbers(&lab.fixed(), "gamedays?", "viewer:search").len(), 0);
+    lab.annotate("GameDay/1", "the fix works");
+    let shown = read(&lab.fixed(), "gamedays/shop/1", "viewer:shop");
+    assert_eq!(shown["status"]["timeline"][0]["detail"], "by anna: the fix works");
 }
 
 #[test]

@@ -42,7 +42,7 @@ pub(crate) use run::engine::{
 };
 pub(crate) use run::external_answers::on_external_alerts;
 pub(crate) use run::people::note;
-pub use run::retention::open_archived;
+pub use run::retention::{add_late_note, open_archived};
 pub(crate) use run::sick_probers;
 pub use run::turns;
 pub(crate) use traces::{trace_of_check, traceparent};

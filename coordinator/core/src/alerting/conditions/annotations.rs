@@ -16,10 +16,10 @@ pub const ANNOTATIONS_KEPT: usize = 2_000;
 /// The kinds of objects that an annotation can be about.
 pub const SUBJECT_KINDS: [&str; 4] = ["Probe", "SLO", "Service", "Incident"];
 
-/// Whether an annotation with this subject is a note in the timeline of an incident. A note is not
-/// a change, so no failure is blamed on it.
+/// Whether an annotation with this subject is a note in the timeline of an incident, or of an
+/// archived game day. A note is not a change, so no failure is blamed on it.
 pub fn is_note(subject: &str) -> bool {
-    subject.starts_with("Incident/")
+    subject.starts_with("Incident/") || subject.starts_with("GameDay/")
 }
 
 /// Adds an annotation. Returns its number.

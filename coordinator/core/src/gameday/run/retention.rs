@@ -10,7 +10,9 @@ use prost::Message;
 use crate::gameday::faults;
 use crate::gameday::measure::lanes;
 use crate::gameday::record::key;
+use crate::gameday::timeline::{self, Event};
 use crate::history::archive::decode;
+use crate::state::facts::Moment;
 use crate::state::{State, archive, shares};
 
 /// How many game days are usually kept.
@@ -89,4 +91,10 @@ pub fn open_archived(meta: &MetaRecord, record: &ArchivedRecord) -> Option<Box<S
         state.game_day_lanes.put(lane);
     }
     Some(state)
+}
+
+/// Adds a note that was written after the game day was archived.
+pub fn add_late_note(day: &mut GameDayRecord, note: &AnnotationRecord) {
+    let detail = format!("by {}: {}", note.actor, note.text);
+    timeline::note(day, note.at_us, Event::Note, Moment::exact(note.at_us), detail);
 }
