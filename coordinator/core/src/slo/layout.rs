@@ -1,7 +1,7 @@
 //! Creates the ledger of an objective, and adapts it to a changed objective.
 //!
 //! A ledger keeps its counts if their meaning stays the same: after a new target, window or policy.
-//! After a new indicator or budgeting method, the counts start again, and past periods stay.
+//! After a new indicator or budgeting method, the counts start again, and the periods keep theirs.
 
 use probity_proto::units::HOUR_US;
 use probity_proto::v1::*;
@@ -9,7 +9,7 @@ use probity_proto::v1::*;
 use super::buckets::{self, QUARTER_US};
 use super::objectives::Lookup;
 use super::{feed, identities, periods, policy};
-use crate::state::{State, slos};
+use crate::state::{Rule, State, slos};
 use crate::table::path_key;
 
 /// The number of quarters that a ledger of runs with a calendar keeps besides those at its edges.
@@ -27,6 +27,14 @@ pub(crate) fn ensure(state: &mut State, namespace: &str, name: &str, spec: &SloS
     let known = state.ledgers.get(&key).filter(|ledger| !identities::has_only_periods(ledger));
     let (feed, keeps_counts) =
         next_feed(state, &slos::lookup(state, namespace), known, spec, step_us);
+    let ends_periods = known.is_some_and(|old| {
+        // In its first day, a ledger on metrics has only what the source can give again.
+        let is_new = spec.probe.is_empty() && old.created_at_us > now - periods::SETTLE_US;
+        !is_new && (!keeps_counts || old.calendar != spec.calendar)
+    });
+    if ends_periods && state.follows(Rule::CountsOutlastEdits) {
+        periods::cut(state, &key);
+    }
     if !keeps_counts {
         periods::close(state, &key, now);
     }

@@ -164,6 +164,30 @@ pub(super) fn freeze(state: &mut State, key: &str) {
     store_totals(state, key, i64::MAX);
 }
 
+/// Stores the counts so far, before an edit drops them or their period. The running period gets a
+/// copy that ends now.
+pub(super) fn cut(state: &mut State, key: &str) {
+    let now = state.now();
+    let Some(ledger) = state.ledgers.get(key) else { return };
+    let mut periods = Vec::new();
+    for period in &ledger.periods {
+        let is_open = period.totals.is_none() && period.start_us < now;
+        let counted = if is_open { of_buckets(state, ledger, period) } else { Default::default() };
+        let whole = counted.good + counted.bad;
+        if whole + counted.excluded_good + counted.excluded_bad == 0 {
+            periods.push(*period);
+        } else if period.end_us <= now {
+            periods.push(Period { totals: Some(counted), ..*period });
+        } else {
+            let spent_ppm = budget::share_ppm(counted.bad, whole, period.target_ppm);
+            let totals = Some(PeriodTotals { spent_ppm, ..counted });
+            periods.extend([Period { end_us: now, totals, ..*period }, *period]);
+        }
+    }
+    periods.drain(..periods.len().saturating_sub(KEPT));
+    ledger::update(state, key, |ledger| ledger.periods.clone_from(&periods));
+}
+
 fn store_totals(state: &mut State, key: &str, until_us: i64) {
     let Some(ledger) = state.ledgers.get(key) else { return };
     let periods = ledger.periods.iter().enumerate();
@@ -195,6 +219,10 @@ fn totals(state: &State, ledger: &LedgerRecord, period: &Period) -> PeriodTotals
     if let Some(spec) = spec.filter(|spec| !spec.parts.is_empty()) {
         return of_composite(state, ledger, spec, period);
     }
+    of_buckets(state, ledger, period)
+}
+
+fn of_buckets(state: &State, ledger: &LedgerRecord, period: &Period) -> PeriodTotals {
     let (time, end_us) = (period.start_us..period.end_us, buckets::end_us(ledger, state.now()));
     let all = buckets::between(ledger, time.start, time.end, end_us);
     let excluded = buckets::excluded_between(ledger, &time, end_us);
@@ -244,7 +272,7 @@ fn of_composite(
     let mut sum = PeriodTotals { unit: unit(spec) as i32, covered_us, ..PeriodTotals::default() };
     for part in &spec.parts {
         let own = state.ledgers.get(&path_key([&ledger.namespace, &part.slo])).and_then(|own| {
-            let same = own.periods.iter().find(|same| same.start_us == period.start_us)?;
+            let same = own.periods.iter().rfind(|same| same.start_us == period.start_us)?;
             let totals = totals(state, own, same);
             let twice_us = overlap::spent_twice_us(state, own, &(same.start_us..same.end_us));
             let twice_ppm = scaled(totals.spent_ppm, twice_us.min(totals.bad), totals.bad);

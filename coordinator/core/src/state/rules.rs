@@ -117,6 +117,8 @@ rules! {
     MutingsRecorded = 8;
     /// A lasting recurrence gets a new key, also if it began in the first minute of the old one.
     EarlyRecurrencesPage = 8;
+    /// An edit that restarts an SLO's counts, or changes its calendar, leaves them in the reports.
+    CountsOutlastEdits = 8;
     /// A renamed probe or SLO keeps its records, and a deleted one stays in the reports.
     Identities = 8;
     /// A failure that begins in a maintenance window is not downtime, and an earlier one stays so.

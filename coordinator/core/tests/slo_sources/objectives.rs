@@ -96,6 +96,26 @@ fn time_slices_of_a_probe_count_minutes() {
 }
 
 #[test]
+fn report_keeps_what_was_counted_before_a_new_budgeting_method() {
+    let mut world = probed(of_runs());
+    run(&mut world, MINUTE, Reason::ConnectRefused);
+    let bad = explain(&world, "web").window.bad;
+    let slices = ObjectiveSpec {
+        slice_us: MINUTE as u64,
+        slice_target_ppm: 900_000,
+        ..objective("", 999_000)
+    };
+    let method = BudgetingMethod::Timeslices as i32;
+
+    world.put(vec![named("web", SloSpec { method, objectives: vec![slices], ..of_runs() })]);
+
+    let all = probity_core::slo::periods::report(&world.state, "default", "web");
+    let shown = Vec::from_iter(all.iter().map(|period| (period.totals.bad, period.is_final)));
+    assert!(bad > 0);
+    assert_eq!(shown, [(bad, true), (0, false)]);
+}
+
+#[test]
 fn late_runs_judge_their_slices_again() {
     let slices = ObjectiveSpec {
         slice_us: MINUTE as u64,
