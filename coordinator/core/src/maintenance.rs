@@ -13,11 +13,13 @@ use std::ops::Range;
 use probity_proto::ResourceKind;
 use probity_proto::check::CheckName;
 use probity_proto::key;
+use probity_proto::times::MINUTE_US;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
 use crate::bounds::NAMESPACE_MAINTENANCES_MAX;
 use crate::checks::assign::{self, SlotSpan};
+use crate::checks::{dependencies, records_of_probe};
 use crate::state::alert_source::{AlertSource, HasSource};
 use crate::state::resource_change::{After, Change};
 use crate::state::{State, resource_key, slos};
@@ -40,7 +42,11 @@ pub(crate) fn spec_of(resource: &Resource) -> Option<&MaintenanceSpec> {
 
 /// Returns `spec` with the present names of the probes and SLOs that it names by a former name.
 /// A former name leads there only until another resource takes it.
-pub fn with_present_names(state: &State, namespace: &str, spec: &MaintenanceSpec) -> MaintenanceSpec {
+pub fn with_present_names(
+    state: &State,
+    namespace: &str,
+    spec: &MaintenanceSpec,
+) -> MaintenanceSpec {
     let mut present = spec.clone();
     for name in &spec.names {
         for kind in [ResourceKind::Probe.name(), ResourceKind::Slo.name()] {
@@ -242,9 +248,47 @@ pub fn hold<'a>(state: &'a State, episode: &EpisodeRecord) -> Option<&'a Mainten
     holds.map(|(window, _)| window).max_by_key(|window| window.end_us)
 }
 
+/// The probes that `probe` depends on, and that a maintenance of `namespace` selects.
+pub(crate) fn selected_by<'a>(
+    state: &'a State,
+    spec: &MaintenanceSpec,
+    namespace: &str,
+    probe: (&str, &str),
+) -> Vec<&'a Resource> {
+    let needed = dependencies::of_probe(state, probe.0, probe.1).into_iter();
+    let needed = needed.filter(|(of, _)| *of == namespace);
+    let kind = ResourceKind::Probe.name();
+    let needed = needed.filter_map(|(of, name)| find(state, kind, of, name));
+    needed.filter(|needed| selects(spec, needed)).collect()
+}
+
+/// Whether a selected dependency of a probe explains its bad `runs` at the time `now`.
+pub(crate) fn explains(
+    state: &State,
+    spec: &MaintenanceSpec,
+    (namespace, probe): (&str, &str),
+    runs: &BadRuns,
+    now: i64,
+) -> bool {
+    /// A new failure waits at most this long for the verdict of its dependency.
+    const WAIT_MAX_US: i64 = 5 * MINUTE_US;
+    let needed = selected_by(state, spec, namespace, (namespace, probe));
+    let mut checks = needed.iter().flat_map(|p| records_of_probe(state, namespace, &p.name));
+    checks.any(|check| {
+        let rounds = u64::from(check.rule.map_or(1, |rule| rule.down_after)) + 1;
+        let timeout_us = check.spec.as_ref().map_or(0, |spec| spec.timeout_us);
+        let wait_us = WAIT_MAX_US.min((rounds * check.interval_us + timeout_us) as i64);
+        // After the repair, the dependent gets the same time to reconnect.
+        check.verdict() == Verdict::Down
+            || now - runs.first_us < wait_us
+            || runs.last_us <= check.verdict_since_us + wait_us
+    })
+}
+
 /// Which windows a caller asks about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Windows {
+    /// Also those of a dependency that cover its dependents.
     All,
     /// Those that exclude their runs from error budgets.
     Excluding,
@@ -291,7 +335,12 @@ pub(crate) fn slots_in(
         let from = schedule.first_at_or_after(window.start_us).max(first);
         let to = schedule.first_at_or_after(window.end_us).min(end);
         let target = CheckName::parse(&span.assignment.check)?.target;
-        let is_selected = selects(spec, object) || selects_target(spec, probe, target);
+        let namespace = probe.namespace.as_str();
+        let is_selected = selects(spec, object)
+            || selects_target(spec, probe, target)
+            || which == Windows::All
+                && spec.suppress_dependents
+                && !selected_by(state, spec, namespace, (namespace, &probe.name)).is_empty();
         (from < to && is_selected).then_some(from..to)
     };
     merged(windows.filter_map(of_window).collect())
@@ -315,6 +364,23 @@ pub(crate) fn end_of_window(
     let target = CheckName::parse(check).map_or("", |name| name.target);
     let own = begun_after(state, &probe.namespace, at_us, which)
         .filter(|(window, spec)| window.start_us <= at_us && selects_target(spec, probe, target));
+    own.map(|(window, _)| window.end_us).max()
+}
+
+/// Returns the latest end of the windows of a probe's dependencies that explain its failure.
+/// `failure` is called only if such a window can exist.
+pub(crate) fn end_of_dependency_window(
+    state: &State,
+    probe: &Resource,
+    at_us: i64,
+    failure: impl Fn() -> BadRuns,
+) -> Option<i64> {
+    let name = (probe.namespace.as_str(), probe.name.as_str());
+    let own = begun_after(state, &probe.namespace, at_us, Windows::All).filter(|(window, spec)| {
+        spec.suppress_dependents
+            && window.start_us <= at_us
+            && explains(state, spec, name, &failure(), at_us)
+    });
     own.map(|(window, _)| window.end_us).max()
 }
 

@@ -191,6 +191,43 @@ fn window_hides_only_a_failure_that_begins_in_it() {
 }
 
 #[test]
+fn failure_is_maintenance_while_the_window_of_a_dependency_explains_it() {
+    for (suppress_dependents, of_db, down) in [
+        (true, Reason::ConnectRefused, 0..=0),
+        (false, Reason::ConnectRefused, 290..=310),
+        // The first runs wait for the verdict of the dependency.
+        (true, Reason::Good, 200..=290),
+    ] {
+        let mut site = Site::new(&["a"], 10);
+        let mut web = probe("web", 10 * S);
+        if let Some(Spec::Probe(spec)) = &mut web.spec {
+            spec.depends_on = vec!["db".to_owned()];
+        }
+        site.world.put(vec![probe("db", 10 * S), web]);
+        let run = |site: &mut Site, rounds: i64, failing: &[&str], of_db: Reason| {
+            for _ in 0..rounds {
+                site.run(10, failing);
+                site.world.report("default/db", "a", of_db);
+            }
+        };
+        run(&mut site, 18, &[], Reason::Good);
+        let spec = MaintenanceSpec {
+            names: vec!["db".to_owned()],
+            suppress_dependents,
+            duration_us: HOUR as u64,
+            ..MaintenanceSpec::default()
+        };
+        site.world.put(vec![resource("Maintenance", "patch", Spec::Maintenance(spec))]);
+
+        run(&mut site, 30, &ALL, of_db);
+        run(&mut site, 6, &[], Reason::Good);
+
+        let sums = site.sums();
+        assert!(down.contains(&sums.down), "{suppress_dependents} {of_db:?}: {sums:?}");
+    }
+}
+
+#[test]
 fn flapping_takes_little_room_and_loses_no_downtime() {
     let mut site = Site::new(&["a"], 1);
     site.run(10, &[]);

@@ -46,8 +46,9 @@ pub fn of_service<'a>(
                 && selected().any(|check| history::has_unplanned_failure(state, check))
         };
         let is_planned = !matches!(own, HealthState::Up | HealthState::Recovering)
-            && (windows(state, namespace, probe, target).next().is_some() && !began_earlier()
-                || dependents::is_covered(state, namespace, probe));
+            && (windows(state, namespace, probe, target).next().is_some()
+                || dependents::is_covered(state, namespace, probe))
+            && !began_earlier();
         states.push(if is_planned { HealthState::Maintenance } else { own });
         extend(&mut unknown_zones, &parts.lost_zones);
         extend(&mut failing_zones, &parts.zones);

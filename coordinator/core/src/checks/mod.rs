@@ -6,6 +6,7 @@
 pub mod account;
 pub mod assign;
 mod conversions;
+pub(crate) mod dependencies;
 pub mod details;
 mod electorate;
 pub(crate) mod endpoint;

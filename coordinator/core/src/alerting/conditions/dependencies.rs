@@ -1,55 +1,17 @@
 //! The probes that a probe depends on (`dependsOn`), directly or through other probes.
 
-use std::collections::{BTreeMap, VecDeque};
-
 use probity_proto::ResourceKind;
 use probity_proto::v1::resource::Spec;
-use probity_proto::v1::{MaintenanceSpec, MaintenanceWindowRecord, Resource};
+use probity_proto::v1::{MaintenanceWindowRecord, Resource};
 
+pub(crate) use crate::checks::dependencies::of_probe;
+use crate::checks::dependencies::{Probe, REACHED_MAX, walk};
+use crate::maintenance::selected_by;
 use crate::notes::Note;
 use crate::state::State;
 pub(crate) use crate::state::index::dependencies_of as listed;
 use crate::state::resource_change::{After, Change};
 use crate::{maintenance, slo};
-
-/// Maximum number of probes that one probe depends on, directly or not. Each new alert of the probe
-/// visits all of them.
-const REACHED_MAX: usize = 200;
-
-/// The namespace and the name of a probe.
-type Probe<'a> = (&'a str, &'a str);
-
-fn stored<'a>(state: &'a State, (namespace, name): Probe<'_>) -> Option<&'a Resource> {
-    state.resources.get(&crate::resource_key(ResourceKind::Probe.name(), namespace, name))
-}
-
-/// All probes that a stored probe depends on, the nearest first.
-pub(crate) fn of_probe<'a>(state: &'a State, namespace: &str, name: &str) -> Vec<Probe<'a>> {
-    let first = stored(state, (namespace, name));
-    first.map(|first| walk(first, |probe| stored(state, probe)).order).unwrap_or_default()
-}
-
-struct Walk<'a> {
-    order: Vec<Probe<'a>>,
-    /// For each probe in `order`, the probe that lists it.
-    listed_by: BTreeMap<Probe<'a>, Probe<'a>>,
-}
-
-/// Visits the dependencies of `first` breadth first, up to one more than [`REACHED_MAX`].
-fn walk<'a>(first: &'a Resource, get: impl Fn(Probe<'a>) -> Option<&'a Resource>) -> Walk<'a> {
-    let mut walk = Walk { order: Vec::new(), listed_by: BTreeMap::new() };
-    let mut queue = VecDeque::from([first]);
-    while let Some(resource) = queue.pop_front() {
-        for probe in listed(resource) {
-            if walk.order.len() <= REACHED_MAX && !walk.listed_by.contains_key(&probe) {
-                walk.listed_by.insert(probe, (&resource.namespace, &resource.name));
-                walk.order.push(probe);
-                queue.extend(get(probe));
-            }
-        }
-    }
-    walk
-}
 
 /// Returns a message and a hint if a probe would depend on itself, or on too many others.
 pub(crate) fn problem<'a>(after: &After<'a>, probe: &'a Resource) -> Option<(String, String)> {
@@ -106,20 +68,6 @@ pub fn warnings(
         Some(Note::new("", "probe", &probe.name, problem))
     };
     listed(probe).filter(|(namespace, _)| may_read(namespace)).filter_map(warning).collect()
-}
-
-/// The probes that `probe` depends on, and that a maintenance of `namespace` selects.
-pub(crate) fn selected_by<'a>(
-    state: &'a State,
-    spec: &MaintenanceSpec,
-    namespace: &str,
-    probe: (&str, &str),
-) -> Vec<&'a Resource> {
-    let needed = of_probe(state, probe.0, probe.1).into_iter();
-    let needed = needed.filter(|(of, _)| *of == namespace);
-    let kind = ResourceKind::Probe.name();
-    let needed = needed.filter_map(|(of, name)| maintenance::find(state, kind, of, name));
-    needed.filter(|needed| maintenance::selects(spec, needed)).collect()
 }
 
 /// Returns a running window of a probe that `probe` depends on, for the text of its alerts.

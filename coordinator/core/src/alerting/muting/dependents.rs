@@ -2,13 +2,13 @@
 //! on its own, in its namespace. It excuses only the failures that its probes explain: those during
 //! which one of them is down.
 
-use probity_proto::times::MINUTE_US;
 use probity_proto::v1::*;
 use probity_proto::{ResourceKind, key};
 
 use crate::alerting::alerts::definitions;
 use crate::alerting::alerts::failure::HasFailure;
-use crate::alerting::conditions::dependencies::{self, selected_by};
+use crate::alerting::conditions::dependencies;
+use crate::maintenance::selected_by;
 use crate::state::{Rule, State};
 use crate::{checks, maintenance};
 
@@ -27,25 +27,9 @@ pub(crate) fn hold<'a>(
         if !spec.suppress_dependents || episode.onset() < window.start_us {
             return false;
         }
-        let needed = selected_by(state, spec, namespace, (namespace, probe));
-        let mut checks =
-            needed.iter().flat_map(|p| checks::records_of_probe(state, namespace, &p.name));
-        checks.any(|check| explains(check, &runs, state.now()))
+        maintenance::explains(state, spec, (namespace, probe), &runs, state.now())
     });
     windows.map(|(window, _)| window).max_by_key(|window| window.end_us)
-}
-
-/// Whether the state of a dependency's check explains the bad `runs` of a dependent.
-fn explains(check: &CheckRecord, runs: &BadRuns, now: i64) -> bool {
-    /// A new failure waits at most this long for the verdict of its dependency.
-    const WAIT_MAX_US: i64 = 5 * MINUTE_US;
-    let rounds = u64::from(check.rule.map_or(1, |rule| rule.down_after)) + 1;
-    let verdict_us = rounds * check.interval_us + check.spec.as_ref().map_or(0, |s| s.timeout_us);
-    let wait_us = WAIT_MAX_US.min(verdict_us as i64);
-    // After the repair, the dependent gets the same time to reconnect.
-    check.verdict() == Verdict::Down
-        || now - runs.first_us < wait_us
-        || runs.last_us <= check.verdict_since_us + wait_us
 }
 
 /// Whether something that `probe` depends on is down in a maintenance that covers its dependents.

@@ -61,7 +61,12 @@ fn windows(state: &State) -> Windows {
 fn outcome_of_bad(state: &State, span: &SlotSpan<'_>) -> Outcome {
     let check = &span.assignment.check;
     let end_us = probe_of(state, check).and_then(|probe| {
-        maintenance::end_of_window(state, probe, check, span.last_us(), windows(state))
+        let own = maintenance::end_of_window(state, probe, check, span.last_us(), windows(state));
+        if own.is_some() || !state.follows(Rule::PlannedFailures) {
+            return own;
+        }
+        let failure = || planned_failure(state, span);
+        maintenance::end_of_dependency_window(state, probe, span.last_us(), failure)
     });
     match end_us {
         None => Outcome::Bad,
@@ -69,6 +74,17 @@ fn outcome_of_bad(state: &State, span: &SlotSpan<'_>) -> Outcome {
         Some(_) if continues_downtime(state, span) => Outcome::Bad,
         Some(end_us) => Outcome::Planned(end_us),
     }
+}
+
+/// The times of these bad runs, with those of the prober that were maintenance just before them.
+fn planned_failure(state: &State, span: &SlotSpan<'_>) -> BadRuns {
+    let a = span.assignment;
+    let latest = state.open_history.get(&a.check).map(|record| Latest::read(&record.timeline));
+    let streaks = latest.unwrap_or_default().streaks;
+    let own = streaks.iter().rfind(|streak| streak.prober == a.prober.as_bytes());
+    let planned = own.filter(|streak| matches!(streak.outcome, Outcome::Planned(_)));
+    let first_us = planned.map_or(span.first_us(), |streak| streak.from_us);
+    BadRuns { first_us, last_us: span.last_us(), ..BadRuns::default() }
 }
 
 /// Whether these runs follow bad runs that were downtime. A window hides no such outage.
