@@ -54,6 +54,24 @@ fn lasting_recurrence_in_the_first_minute_of_a_page_gets_a_new_key() {
 }
 
 #[test]
+fn other_failure_in_the_first_minute_of_a_page_gets_a_new_key_only_after_a_recovery() {
+    for (still_broken, pages) in [(&["web"][..], 1), (&[][..], 2)] {
+        let route = RouteSpec { group_by: names(&["team"]), ..to(&["pager"]) };
+        let probes = vec![watched("web", "a", 10, &[]), watched("cart", "a", 10, &[])];
+        let mut on_call = OnCall::new(route, probes);
+        on_call.break_(&["web"]);
+        let mut messages = on_call.run(30);
+        on_call.break_(still_broken);
+        on_call.run(15);
+
+        on_call.break_(&[still_broken, &["cart"][..]].concat());
+        messages.extend(on_call.run(90));
+
+        assert_eq!(keys_at_pager(&on_call).len(), pages, "{still_broken:?}: {messages:?}");
+    }
+}
+
+#[test]
 fn edit_does_not_delay_the_page_of_a_recurrence() {
     // Without `downFor`, only an SLO watches the two targets.
     for (has_down_for, lasts_s) in [(true, 9), (false, 180)] {

@@ -119,6 +119,8 @@ rules! {
     EarlyRecurrencesPage = 8;
     /// An edit that restarts an SLO's counts, or changes its calendar, leaves them in the reports.
     CountsOutlastEdits = 8;
+    /// A failure that begins after all alerts of a key have recovered gets a new key.
+    LaterFailuresPage = 8;
     /// A renamed probe or SLO keeps its records, and a deleted one stays in the reports.
     Identities = 8;
     /// A failure that begins in a maintenance window is not downtime, and an earlier one stays so.

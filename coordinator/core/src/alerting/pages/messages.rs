@@ -2,7 +2,7 @@
 //!
 //! An alert is news unless the receiver's open pages have all its outages, at least as urgently.
 //! Only a new key wakes a person. So a key takes only what began in its first minute, and the
-//! short recurrences of that, until a user acts on it.
+//! short recurrences of that, until a user acts on it. After a recovery, it takes no other failure.
 //!
 //! | Time | Alert | The pager gets |
 //! |---|---|---|
@@ -35,6 +35,8 @@ use crate::table::{Key, Record};
 struct Page<'a> {
     first: Line<'a>,
     opened_at_us: i64,
+    /// Since when all its alerts have had good runs. `i64::MAX` while one of them fails.
+    recovered_at_us: i64,
     /// Whether a person has acknowledged or closed any of its alerts.
     is_acknowledged: bool,
     /// Whether a person has silenced any of its alerts, and so no longer looks at it.
@@ -59,10 +61,12 @@ impl<'a> Notified<'a> {
             let page = pages.entry(line.row.group).or_insert_with(|| Page {
                 first: line,
                 opened_at_us: i64::MAX,
+                recovered_at_us: 0,
                 is_acknowledged: false,
                 is_silenced: false,
                 incidents: BTreeSet::new(),
             });
+            page.recovered_at_us = page.recovered_at_us.max(recovered_at_us(state, line));
             page.is_silenced |= silences::matching(state, line.episode).next().is_some();
             page.incidents.insert(line.incident());
             lines.insert(line.episode.id.as_str(), line);
@@ -157,13 +161,28 @@ impl<'a> Notified<'a> {
             let row = page.first.row;
             let is_related =
                 row.group_labels == *labels || page.incidents.contains(&new.incident());
-            let is_same_news = began_us <= page.opened_at_us + TOGETHER_US
+            let is_same_news = began_us
+                <= page.recovered_at_us.min(page.opened_at_us + TOGETHER_US)
                 || recurred.is_some_and(|old| old.row.group == row.group);
             let is_outdated = (1..=last_outdated_key).contains(&row.group);
             is_related
                 && (is_same_news && !is_outdated && !page.is_silenced && self.fits(page.first, new)
                     || bugs::is_active(Bug::OldKeyTakesAll))
         })
+    }
+}
+
+/// The first good run after the failure of an alert, or `i64::MAX` while it fails.
+fn recovered_at_us(state: &State, line: Line<'_>) -> i64 {
+    match line.episode.outage {
+        Some(runs)
+            if runs.good_after > 0
+                && state.follows(Rule::LaterFailuresPage)
+                && ending::is_recovering(state, line.episode) =>
+        {
+            runs.first_good_us
+        }
+        Some(_) | None => i64::MAX,
     }
 }
 
