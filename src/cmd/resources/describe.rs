@@ -361,8 +361,8 @@ fn sample(check: &Check) -> Vec<String> {
         run.reason,
         duration(run.duration_seconds)
     )];
-    // Only a sample of the good runs is exported.
-    if run.reason != probity_api::Outcome::GOOD {
+    // Each run has a trace id, also if its prober has no exporter.
+    if run.sampled && run.reason != probity_api::Outcome::GOOD {
         lines[0].extend(run.trace_id.iter().map(|id| format!(", trace {}", cell(id))));
     }
     if !run.phases.is_empty() {
@@ -419,6 +419,7 @@ mod tests {
             at: at.parse().expect("a time"),
             reason: reason.into(),
             duration_seconds: 0.002,
+            trace_id: Some("4bf9".to_owned()),
             phases: vec![phase("resolve"), phase("connect")],
             ..Run::default()
         };
@@ -443,6 +444,7 @@ mod tests {
             Metadata { namespace: "shop".into(), name: "web".into(), ..Metadata::default() };
 
         let text = format!("{:?}", probe(&Object { metadata, status, ..Object::default() }));
+        assert!(!text.contains("4bf9"), "no exporter has sent this trace: {text}");
 
         for words in [
             "shop/web",

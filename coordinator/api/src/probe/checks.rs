@@ -342,6 +342,7 @@ pub(crate) fn detail(d: RunDetail) -> wire::Run {
         http_status: Some(d.http_status).filter(|status| *status != 0),
         body_excerpt: text(&d.body_excerpt),
         trace_id: text(&d.trace_id),
+        sampled: d.sampled,
         output: text(&d.output),
         step: d.journey.as_ref().and_then(|journey| text(&journey.step)),
         peer: text(&d.peer),

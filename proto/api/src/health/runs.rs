@@ -44,6 +44,9 @@ pub struct Run {
     /// The id of the run's trace.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trace_id: Option<String>,
+    /// Whether the run was sampled. Only a prober that exports traces samples runs.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub sampled: bool,
     /// Additional lines of a command, or of the failure of a journey.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub output: Option<String>,
