@@ -12,7 +12,6 @@ use probity_coordinator_api::history::{HistoryOf, Period};
 use probity_coordinator_api::{GameDaySearch, histories};
 use probity_coordinator_node::dates;
 use probity_coordinator_node::{Node, ProposeError};
-use probity_core::alerting::dependents;
 use probity_core::checks;
 use probity_core::history::archive::Names;
 use probity_pages::Downtime;
@@ -45,8 +44,7 @@ pub(super) async fn read(
         probe: probe.to_owned(),
         target: Some(service.target.clone()).filter(|key| !key.is_empty()),
     });
-    let mut found =
-        histories(node, of.collect(), Period::newest(DAYS * 24 * HOUR_S, HOUR_S)).await?;
+    let found = histories(node, of.collect(), Period::newest(DAYS * 24 * HOUR_S, HOUR_S)).await?;
     let service = service.clone();
     let look = node.query(move |state, _| {
         let mut names = Names::default();
@@ -60,16 +58,13 @@ pub(super) async fn read(
             checks::records_of_probe(state, namespace, probe).next()
         });
         let interval_us = own.map(|check| check.interval_us).max().unwrap_or(0);
-        let is_covered = |(namespace, probe)| dependents::is_covered(state, namespace, probe);
-        let are_covered = Vec::from_iter(probes(&service).map(is_covered));
-        (state.now(), interval_us, names, recent, archived, are_covered)
+        (state.now(), interval_us, names, recent, archived)
     });
-    let (now_us, interval_us, names, mut game_days, archived, are_covered) = look.await?;
+    let (now_us, interval_us, names, mut game_days, archived) = look.await?;
     let convert = move |day: &GameDayRecord| felt_time(day, &names);
     game_days.extend(archived.find(node, GAME_DAYS_MAX, convert).await?);
     let now = dates::timestamp(now_us);
     let (mut days, uptime) = sum_days(&found, now, zone);
-    drop_covered_outages(&mut found, &are_covered);
     let mut outages = outages::of_service(&found, interval_us as i64);
     for (at_us, ended_us) in game_days {
         let start = dates::timestamp(at_us);
@@ -82,14 +77,6 @@ pub(super) async fn read(
         }
     }
     Ok(Past { days, uptime, outages })
-}
-
-/// The window of a dependency explains the present failure of a probe, which the history counts as
-/// an outage. The other probes of the service keep theirs.
-fn drop_covered_outages(probes: &mut [History], are_covered: &[bool]) {
-    for (probe, is_covered) in probes.iter_mut().zip(are_covered) {
-        probe.outages.retain(|outage| !(*is_covered && outage.is_ongoing));
-    }
 }
 
 /// The start and the end of a game day, if runs of one of the named probes failed in it.
@@ -177,17 +164,6 @@ mod tests {
         let probes = [probe([59, 54, 0], [1, 6, 10])];
 
         assert_eq!(newest_days(&probes).1, probes[0].total.uptime(3));
-    }
-
-    #[test]
-    fn window_of_a_dependency_drops_only_the_present_outage_of_its_dependent() {
-        let outage = |is_ongoing| probity_api::DownPeriod { is_ongoing, ..Default::default() };
-        let history = History { outages: vec![outage(false), outage(true)], ..History::default() };
-        let mut probes = [history.clone(), history];
-
-        drop_covered_outages(&mut probes, &[true, false]);
-
-        assert_eq!(probes.map(|probe| probe.outages.len()), [1, 2]);
     }
 
     #[test]
