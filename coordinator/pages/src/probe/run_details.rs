@@ -177,12 +177,14 @@ fn phase_class(name: &str) -> String {
     format!("ph{}", known.unwrap_or(3))
 }
 
-pub(crate) fn trace_link(id: &str, trace_url: &str) -> Html {
+/// Each run has a trace id, so it is left out unless there is a sign of an exporter.
+pub(crate) fn trace_link(run: &Run, trace_url: &str) -> Option<Html> {
+    let id = run.trace_id.as_deref().filter(|_| run.sampled || !trace_url.is_empty())?;
     // The trace id comes from a prober and could be any text, so only hex digits go into a link.
     if trace_url.is_empty() || !id.bytes().all(|b| b.is_ascii_hexdigit()) {
-        return html! { code { (text(id)) } };
+        return Some(html! { code { (text(id)) } });
     }
-    html! { a href=(trace_url.replace("{traceId}", id)) { (id) } }
+    Some(html! { a href=(trace_url.replace("{traceId}", id)) { (id) } })
 }
 
 fn details(run: &Run, trace_url: &str, now: Now<'_>) -> Html {
@@ -214,9 +216,9 @@ fn details(run: &Run, trace_url: &str, now: Now<'_>) -> Html {
                     dt { "Path" }
                     dd { @for hop in path.split(", ") { div { (text(hop)) } } }
                 }
-                @if let Some(id) = &run.trace_id {
+                @if let Some(link) = trace_link(run, trace_url) {
                     dt { "Trace" }
-                    dd { (trace_link(id, trace_url)) }
+                    dd { (link) }
                 }
             }
         }
@@ -229,6 +231,14 @@ mod tests {
     use probity_proto::v1::Reason;
 
     use super::*;
+
+    #[test]
+    fn trace_id_is_shown_only_with_an_exporter() {
+        let run = Run { trace_id: Some("4bf9".to_owned()), ..Run::default() };
+
+        assert!(trace_link(&run, "").is_none());
+        assert!(trace_link(&Run { sampled: true, ..run }, "").is_some());
+    }
 
     #[test]
     fn reach_names_the_steps_before_the_failed_one() {

@@ -70,8 +70,8 @@ impl Steps {
                     div {
                         dt { "Time" } dd { (moment_with_age(run.at, now)) }
                     }
-                    @if let Some(id) = &run.trace_id {
-                        div { dt { "Trace" } dd { (trace_link(id, trace_url)) } }
+                    @if let Some(link) = trace_link(run, trace_url) {
+                        div { dt { "Trace" } dd { (link) } }
                     }
                 }
             }
