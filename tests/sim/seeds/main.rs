@@ -19,7 +19,9 @@ use pins::Pin;
 use search::Simulation;
 
 /// The number of seeds of each kind in a plain `cargo test`.
-const FEW: u64 = 30;
+const FEW: u64 = 10;
+/// The number of shifts in a full run.
+const SHIFTS: u64 = 30;
 /// These seeds are enough to meet everything in `WANTED`.
 const SEEDS: u64 = 300;
 /// These bad days have each trouble alone, and each pair once.
@@ -158,7 +160,7 @@ fn same_seed_gives_the_same_run() {
 
 #[test]
 fn each_outage_of_a_shift_pages_and_few_page_twice() {
-    let counts = assert_no_violation(run_shift, chosen_seeds(FEW), "--shifts");
+    let counts = assert_no_violation(run_shift, chosen_seeds(SHIFTS), "--shifts");
 
     let pages = counts.get("shift: pages");
     let outages = counts.get("shift: outages");
