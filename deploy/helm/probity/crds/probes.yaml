@@ -1813,7 +1813,7 @@ spec:
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   maxJitter:
-                    description: Limit on the interarrival jitter (RFC 3550).
+                    description: "Limit on the jitter of a run: the mean difference between consecutive round trips."
                     nullable: true
                     type: string
                   maxLoss:
@@ -1871,7 +1871,7 @@ spec:
                         nullable: true
                         type: integer
                       port:
-                        description: "Destination port. With udp, each packet uses another port, and this is the first one. Range: 1 to 65000. Default: 443 for tcp, 33434 for udp."
+                        description: "Destination port. Range: 1 to 65000. Default: 443 for tcp, 33434 for udp."
                         nullable: true
                         type: integer
                       protocol:
@@ -1883,7 +1883,7 @@ spec:
                         nullable: true
                         type: integer
                       wait:
-                        description: "How long to wait for replies. Five hops are probed at the same time. Range: 10ms to 10s. Default: 1s."
+                        description: "The longest wait for a reply. Range: 10ms to 10s. Default: 1s."
                         nullable: true
                         type: string
                     x-kubernetes-preserve-unknown-fields: true
