@@ -3,7 +3,7 @@
 use maud::html;
 use probity_proto::text::shorten;
 
-use super::model::{PublicStatus, ServiceState};
+use super::model::{PublicStatus, Service, ServiceState};
 use crate::ui::words::{percent, text};
 
 const LABEL_CHARS_MAX: usize = 40;
@@ -16,11 +16,11 @@ pub fn badges(status: &PublicStatus) -> Vec<(String, String)> {
         let state = if status.is_live { state } else { ServiceState::Unknown };
         badge(label, state.words(), colour(state))
     };
-    let worst = status.services.iter().map(|service| service.state).max().unwrap_or_default();
+    let worst = status.services.iter().map(state_of).max().unwrap_or_default();
     let mut all = vec![("/badge.svg".to_owned(), of_state(&status.title, worst))];
     for service in &status.services {
         let name = &service.name;
-        all.push((format!("/badges/{name}/status.svg"), of_state(name, service.state)));
+        all.push((format!("/badges/{name}/status.svg"), of_state(name, state_of(service))));
         if status.shows_uptime {
             let words = service
                 .uptime
@@ -29,6 +29,14 @@ pub fn badges(status: &PublicStatus) -> Vec<(String, String)> {
         }
     }
     all
+}
+
+/// A badge cannot name regions. One that fell silent while it failed has not recovered.
+fn state_of(service: &Service) -> ServiceState {
+    if service.state == ServiceState::Working && service.regions_without_data.is_some() {
+        return ServiceState::Unknown;
+    }
+    service.state
 }
 
 fn colour(state: ServiceState) -> &'static str {
