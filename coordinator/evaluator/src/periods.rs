@@ -166,7 +166,26 @@ impl RunHistory {
     pub fn start_of(&self, at_us: i64, earliest_us: i64) -> i64 {
         let recent = self.failures.iter().filter(|failure| failure.time_us.start >= earliest_us);
         let times = union(recent.map(|failure| failure.time_us.clone()));
-        self.reach_back(&times, at_us)
+        let start_us = self.reach_back(&times, at_us);
+        self.start_of_errors(start_us, earliest_us).unwrap_or(start_us)
+    }
+
+    /// The start of the recurring errors to which a short failure at `at_us` belongs.
+    fn start_of_errors(&self, at_us: i64, earliest_us: i64) -> Option<i64> {
+        if self.lasts_from(at_us) {
+            return None;
+        }
+        let mut recent = self.clone();
+        recent.failures.retain(|failure| failure.time_us.start >= earliest_us);
+        let has_it = |period: &Period| (period.start_us..=period.last_bad_us).contains(&at_us);
+        let period = recent.periods().into_iter().find(has_it)?;
+        recent.recurring_streaks(&period).map(|_| period.start_us)
+    }
+
+    /// Whether a failure that lasts begins within an interval from `at_us` on.
+    fn lasts_from(&self, at_us: i64) -> bool {
+        let first = at_us..at_us + self.interval_us;
+        self.streaks.iter().any(|s| first.contains(&s.first_us) && s.is_lasting(self.interval_us))
     }
 
     /// Like [`RunHistory::start_of`], for the time in which at least this many zones failed.
@@ -282,15 +301,12 @@ impl RunHistory {
         let lasts_until = |streak: &Streak, at_us: i64| {
             streak.last_us < at_us && at_us <= streak.last_us + 2 * self.interval_us
         };
-        let lasts_from = |at_us: i64| {
-            lasting.iter().any(|s| (at_us..at_us + self.interval_us).contains(&s.first_us))
-        };
         let is_pause = |before: &Range<i64>, after: &Range<i64>| {
             let good = self.good_runs(&(before.end..after.start));
             good < RECOVERY_RUNS
                 || good <= PAUSE_RUNS_MAX
                     && !lasting.iter().any(|streak| lasts_until(streak, before.end))
-                    && !lasts_from(after.start)
+                    && !self.lasts_from(after.start)
         };
         let mut periods = Vec::new();
         for parts in times.chunk_by(is_pause) {
@@ -316,25 +332,33 @@ impl RunHistory {
         self.periods().iter().filter_map(|period| self.errors_in(period)).collect()
     }
 
-    fn errors_in(&self, period: &Period) -> Option<Errors> {
+    fn failures_in(&self, period: &Period) -> impl Iterator<Item = &Failure> {
         let starts_us = period.start_us..=period.end_us();
-        let failures = || self.failures.iter().filter(|f| starts_us.contains(&f.time_us.start));
-        let zones = BTreeSet::from_iter(failures().map(|failure| failure.zone));
+        self.failures.iter().filter(move |failure| starts_us.contains(&failure.time_us.start))
+    }
+
+    /// The runs of the failing zones in a period, if the errors of one of them keep recurring.
+    fn recurring_streaks(&self, period: &Period) -> Option<Vec<&Streak>> {
+        let zones = BTreeSet::from_iter(self.failures_in(period).map(|failure| failure.zone));
         let runs_us = period.start_us..period.last_bad_us + 1;
         let own = self.streaks.iter().filter(|streak| zones.contains(&streak.zone));
         let own = Vec::from_iter(own.filter(|streak| streak.runs_in(&runs_us) > 0));
+        zones.iter().any(|zone| keeps_recurring(&own, *zone)).then_some(own)
+    }
+
+    fn errors_in(&self, period: &Period) -> Option<Errors> {
+        let own = self.recurring_streaks(period)?;
+        let runs_us = period.start_us..period.last_bad_us + 1;
         let runs = |is_counted: &dyn Fn(&Streak) -> bool| -> u64 {
             own.iter().filter(|streak| is_counted(streak)).map(|s| s.runs_in(&runs_us)).sum()
         };
         let bad_runs = runs(&|streak| streak.is_bad);
-        if 2 * runs(&|streak| streak.is_lasting(self.interval_us)) >= bad_runs
-            || !zones.iter().any(|zone| keeps_recurring(&own, *zone))
-        {
+        if 2 * runs(&|streak| streak.is_lasting(self.interval_us)) >= bad_runs {
             return None;
         }
         let lasting = own.iter().filter(|streak| streak.is_lasting(self.interval_us));
         Some(Errors {
-            time_us: period.start_us..failures().map(|failure| failure.time_us.end).max()?,
+            time_us: period.start_us..self.failures_in(period).map(|f| f.time_us.end).max()?,
             percent: error_percent(bad_runs, runs(&|streak| !streak.is_bad)),
             lasting_us: union(lasting.map(|streak| streak.first_us..streak.until_us)),
             is_ongoing: period.good_us.is_none() || self.keeps_failing(period),

@@ -144,6 +144,21 @@ fn failure_reaches_back_across_missing_runs_but_not_across_a_good_one() {
 }
 
 #[test]
+fn recurring_errors_begin_with_the_first_of_them() {
+    for (history, expected) in [
+        (".x..x...x..x.", 1),
+        (".x..x.__x..x.", 1),
+        // Two errors do not recur, and a lasting failure is an outage of its own.
+        ("....x...x....", 8),
+        (".x.x.x..xxxxx", 8),
+    ] {
+        let start_us = run_history(history).start_of(8 * INTERVAL, 0);
+
+        assert_eq!(start_us / INTERVAL, expected, "{history}");
+    }
+}
+
+#[test]
 fn scattered_errors_go_on_while_one_prober_has_only_bad_runs() {
     let run_history = run_history(".x.x...x. ..xxxxxxx .x..x....").without_lone_probers();
 
