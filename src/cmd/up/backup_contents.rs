@@ -59,7 +59,7 @@ fn include_resources(contents: &mut Contents, args: &UpArgs, paths: &[PathBuf]) 
         contents.include(path, name, Selection::Resources);
     }
     // Resources from a pipe are only in the state, so pruning would delete them.
-    if args.prune && !args.only_adds && paths.len() == args.file.len() {
+    if args.prune && paths.len() >= args.file.len() {
         contents.manifest.arguments.push("--prune".to_owned());
     }
 }

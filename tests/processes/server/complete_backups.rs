@@ -99,7 +99,7 @@ fn scheduled_backups_are_complete_and_keep_changes_that_are_newer_than_the_files
     let key = create_key(&up);
     up.write("up.yaml", &format!("backups: {{dir: kept, every: 1s, keep: 2, encryptTo: {key}}}"));
     up.write("monitoring/a.yaml", &(up.probe("web") + &up.probe("retired")));
-    let mut server = Server::spawn(up.command(&[]), &up.path("up.log"));
+    let mut server = Server::spawn(up.command(&["--prune"]), &up.path("up.log"));
     server.wait_for_line("Ctrl-C stops");
     succeed(&up.admin(), &["delete", "probe", "retired"]);
     assert!(run(&up, "backup manual --data-dir data", 0).out.contains("complete and encrypted"));
@@ -111,7 +111,7 @@ fn scheduled_backups_are_complete_and_keep_changes_that_are_newer_than_the_files
 
     let said = run(&up, RESTORE, 0);
 
-    let server = start_restored(&up, &said, "up --config up.yaml");
+    let server = start_restored(&up, &said, "up --config up.yaml --prune");
     server.wait_for_line("kept changes to probe/retired");
     succeed(&up.admin(), &["get", "probe", "web"]);
 }
