@@ -249,6 +249,7 @@ async fn send(
         cluster: page.cluster_name.clone(),
         slo: None,
         has_successor: false,
+        has_reminders: false,
     };
     let first = Part { name: String::new(), lead, others: Vec::new() };
     let message = message(&Notification { first, more: Vec::new() }, dates::log_us(wall_us()))?;

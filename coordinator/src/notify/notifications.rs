@@ -2,7 +2,7 @@
 
 use probity_coordinator_api as api;
 use probity_core::alerting::outbox::deleted_receivers;
-use probity_core::alerting::{firings, outage, words};
+use probity_core::alerting::{firings, outage, routes, words};
 use probity_core::{Record, State, resource_key};
 use probity_proto::receiver_kind::Audience;
 use probity_proto::times::LocalTime;
@@ -139,6 +139,7 @@ fn delivery_to(
             .then(|| api::slo_status(state, &row.namespace, &episode.slo))
             .flatten(),
         has_successor: successor.is_some_and(|newer| row.group == 0 || newer.resolved_at_us == 0),
+        has_reminders: routes::repeat_every_us(state, &episode, &row.receiver).is_some(),
         row,
         episode,
     };

@@ -27,6 +27,8 @@ pub(crate) struct Delivery {
     pub(crate) slo: Option<probity_api::Slo>,
     /// Whether the receiver has been told that the alert fired again after this episode.
     pub(crate) has_successor: bool,
+    /// Whether a route repeats the alert to this receiver. A restore repeats it once without that.
+    pub(crate) has_reminders: bool,
 }
 
 /// What has happened to the alert.

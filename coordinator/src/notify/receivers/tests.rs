@@ -40,6 +40,7 @@ fn delivery(receiver: Receiver, annotations: &[(&str, &str)]) -> Delivery {
         links: Links::default(),
         slo: None,
         has_successor: false,
+        has_reminders: false,
     }
 }
 
@@ -356,12 +357,23 @@ fn reminder_says_whether_its_alert_is_acknowledged() {
         let mut alert = delivery(slack(), &[("summary", "db is down")]);
         alert.row.notice = Notice::Reminder.into();
         alert.episode.acknowledgement = acknowledgement;
+        alert.has_reminders = true;
 
         let message = json_of(&alert).to_string();
 
         assert!(message.contains(heading), "{message}");
         assert_eq!(message.contains("acknowledge to stop reminders"), asks, "{message}");
     }
+}
+
+#[test]
+fn repetition_after_a_restore_announces_no_reminders() {
+    let mut alert = delivery(slack(), &[("summary", "db is down")]);
+    alert.row.notice = Notice::Reminder.into();
+
+    let message = json_of(&alert).to_string();
+
+    assert!(message.contains("STILL FIRING") && !message.contains("reminders"), "{message}");
 }
 
 #[test]

@@ -216,7 +216,7 @@ pub(super) fn route_notes(delivery: &Delivery) -> Vec<String> {
         Event::Firing if row.escalated_after_us != 0 => {
             vec![format!("Escalated: not acknowledged within {}", duration(row.escalated_after_us))]
         }
-        Event::Reminder if delivery.episode.acknowledgement.is_none() => {
+        Event::Reminder if delivery.has_reminders && delivery.episode.acknowledgement.is_none() => {
             vec![format!("Reminder {}: acknowledge to stop reminders", row.reminders)]
         }
         Event::Firing

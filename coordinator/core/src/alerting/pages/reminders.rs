@@ -81,9 +81,7 @@ pub(super) fn next_us(state: &State, row: &OutboxRecord, episode: &EpisodeRecord
     if !state.index.routes.has(&row.namespace, Trait::Reminders) || !needs_reminders(state, row) {
         return None;
     }
-    let own = routes::of_episode(state, episode).into_iter().map(|(_, route)| route);
-    let own = own.filter(|route| routes::receivers(route).any(|name| *name == row.receiver));
-    let every_us = own.map(|route| route.repeat_every_us).filter(|us| *us != 0).min()?;
+    let every_us = routes::repeat_every_us(state, episode, &row.receiver)?;
     Some(row.delivered_at_us.saturating_add_unsigned(every_us))
 }
 

@@ -133,6 +133,13 @@ pub(crate) fn of_episode<'a>(
     sorted(inherited.chain(own).filter_map(|name| stored(state, namespace, name)))
 }
 
+/// The shortest `repeatEvery` of the routes that send an episode to a receiver.
+pub fn repeat_every_us(state: &State, episode: &EpisodeRecord, receiver: &str) -> Option<u64> {
+    let own = of_episode(state, episode).into_iter().map(|(_, route)| route);
+    let own = own.filter(|route| receivers(route).any(|name| *name == *receiver));
+    own.map(|route| route.repeat_every_us).filter(|us| *us != 0).min()
+}
+
 /// The receiver of an episode that is meant for that one alone, whatever its labels are.
 pub(crate) fn only_receiver(episode: &EpisodeRecord) -> Option<&String> {
     Some(&episode.inheritance.as_ref()?.receiver).filter(|receiver| !receiver.is_empty())
