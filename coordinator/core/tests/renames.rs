@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use probity_core::alerting::incidents;
+use probity_core::alerting::{incidents, outage, words};
 use probity_core::history::{self, Selection, Tier};
 use probity_core::slo::periods;
 use probity_proto::v1::command::Op;
@@ -234,6 +234,65 @@ fn move_during_an_outage_counts_each_bad_run_once() {
     let bad_runs = moved.outage(state).expect("an outage").bad_runs;
     assert_eq!(whole.outage(state).expect("an outage").bad_runs, bad_runs);
     assert_eq!(incidents::Summary::of(state, &whole).failed_probes(), [("pay", "store")]);
+}
+
+/// A probe and its SLO that have failed for 80 s in `default`, and then for 40 s in `pay`.
+fn moved_with_slo() -> OnCall {
+    let mut resources = burning("shop", "page");
+    resources.push(watched("shop", "a", 10, &[]));
+    let in_pay = |one: &Resource| Resource { namespace: "pay".to_owned(), ..one.clone() };
+    let [policy, slo, probe] = [0, 1, 2].map(|place| in_pay(&resources[place]));
+    let mut on_call = OnCall::new(to(&["hook"]), resources);
+    on_call.world.put(vec![policy]);
+    on_call.break_(&["shop", "pay/shop"]);
+    on_call.run(80);
+    rename(&mut on_call.world, vec![("default/shop", probe), ("default/shop", slo)]);
+    on_call.run(40);
+    on_call
+}
+
+#[test]
+fn alerts_that_a_move_has_left_behind_tell_the_whole_outage() {
+    let mut on_call = moved_with_slo();
+    on_call.break_(&[]);
+
+    for seconds in [15, 600] {
+        on_call.run(seconds);
+
+        let state = &on_call.world.state;
+        let left_behind = Vec::from_iter(state.episodes.iter().filter(|e| e.is_left_behind));
+        assert_eq!(left_behind.len(), 2);
+        for episode in left_behind {
+            let id = &episode.id;
+            let copy = state.episodes.iter().find(|e| e.former_ids.contains(id)).expect("a copy");
+            let [own, whole] = [episode, copy].map(|e| outage::of(state, e).expect("an outage"));
+            assert!(own.status.is_over(), "{id}: {own:?}");
+            assert_eq!(
+                (own.bad_runs, own.length_us()),
+                (whole.bad_runs, whole.length_us()),
+                "{id}"
+            );
+            assert!((118..=122).contains(&own.bad_runs), "{id}: {own:?}");
+        }
+    }
+}
+
+#[test]
+fn moved_incident_has_the_new_namespace_for_a_reader_of_both() {
+    let on_call = moved_with_slo();
+
+    let state = &on_call.world.state;
+    let whole = incidents::all(state).into_values().next().expect("an incident");
+    let seen = whole.within(|_| true).expect("the incident");
+    assert_eq!(seen.lead().namespace, "pay");
+    assert_eq!(incidents::Summary::of(state, &seen).main_alert().namespace, "pay");
+    assert_eq!(seen.without_doubles().len(), 2);
+    let old = whole.within(|namespace| namespace == "default").expect("the old part");
+    assert_eq!(old.without_doubles().len(), 2);
+    for episode in old.episodes() {
+        let next_step = words::of(state, episode).next_step;
+        assert!(next_step.contains("describe probe shop -n pay"), "{next_step}");
+    }
 }
 
 #[test]

@@ -7,7 +7,7 @@ use probity_api::{self as wire, Object};
 use probity_coordinator_node::ProposeError;
 use probity_core::State;
 use probity_core::alerting::failure::HasFailure;
-use probity_core::alerting::incidents::{Incident, Summary};
+use probity_core::alerting::incidents::{Incident, Summary, current_number};
 use probity_core::alerting::outage::Status;
 use probity_core::alerting::{news, open, words};
 use probity_proto::alert_source::{AlertSource, HasSource};
@@ -64,7 +64,7 @@ pub(super) fn in_full(
 
 /// The leading alert, then the open ones, then the others.
 fn shown_alerts<'a>(incident: &Incident<'a>) -> std::vec::IntoIter<&'a EpisodeRecord> {
-    let mut shown = incident.episodes().to_vec();
+    let mut shown = incident.without_doubles();
     shown[1..].sort_by_key(|episode| episode.resolved_at_us != 0);
     shown.into_iter()
 }
@@ -73,6 +73,8 @@ fn without_alerts<'a>(state: &'a State, summary: &Summary<'a>) -> Object<wire::I
     let incident = summary.incident;
     let lead = incident.lead();
     let resolved_at_us = incident.resolved_at_us();
+    let episodes = incident.without_doubles();
+    let is_open = |e: &&&EpisodeRecord| current_number(e) == incident.number() && e.is_ongoing();
     let probes = probes(state, incident);
     let several = if probes.len() > 1 { &probes[..] } else { &[] };
     let of_probe = |&(namespace, name): &(&'a str, &'a str)| {
@@ -103,8 +105,8 @@ fn without_alerts<'a>(state: &'a State, summary: &Summary<'a>) -> Object<wire::I
         closes_at: outage.and_then(|outage| closes_at(state, incident, outage.status)),
         acknowledged: incident.acknowledgement().map(alerts::acknowledgement),
         held_by: alerts::incident_held_by(state, incident),
-        alert_count: incident.episodes().len(),
-        open_alert_count: incident.open().count(),
+        alert_count: episodes.len(),
+        open_alert_count: episodes.iter().filter(is_open).count(),
         alerts: Vec::new(),
         timeline: Vec::new(),
     })

@@ -85,7 +85,8 @@ fn render(
             && news::probe_of(state, e) == probe
             && (probe.is_some() || e.slo == main.slo)
     });
-    let mut all: Vec<&EpisodeRecord> = incident.current().collect();
+    let mut all = incident.without_doubles();
+    all.retain(|e| incidents::current_number(e) == incident.number());
     all.sort_by_cached_key(|e| {
         (summary.failure_of(e).is_none(), e.continued_in != 0, !e.is_ongoing())
     });

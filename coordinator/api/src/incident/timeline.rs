@@ -52,6 +52,7 @@ pub(crate) fn of(state: &State, summary: &Summary<'_>) -> Vec<IncidentEvent> {
     let mut entries = of_runs(incident, story);
     let (from_us, until_us) = (incident.opened_at_us(), incident.resolved_at_us());
     let mut seen = BTreeSet::new();
+    let shown = BTreeSet::from_iter(incident.without_doubles().into_iter().map(|e| e.id.as_str()));
     for episode in incident.episodes() {
         // An alert can outlast its incident, and under command version 2 go on in the next.
         let is_within = |event: &&EpisodeEvent| {
@@ -59,6 +60,12 @@ pub(crate) fn of(state: &State, summary: &Summary<'_>) -> Vec<IncidentEvent> {
             episode.continued_in == 0 && is_inside(episode.resolved_at_us) || is_inside(event.at_us)
         };
         for event in episode.timeline.iter().filter(is_within) {
+            // The copy of an episode that a move has left behind has the same start and end.
+            if matches!(event.kind(), EpisodeEventKind::Fired | EpisodeEventKind::Resolved)
+                && !shown.contains(episode.id.as_str())
+            {
+                continue;
+            }
             let entry = of_event(episode, event);
             // An alert that joins an escalated incident does not escalate it again.
             let at = (entry.kind != Kind::Escalated).then_some(entry.at);

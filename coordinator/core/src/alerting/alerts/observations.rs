@@ -20,7 +20,8 @@ pub(crate) const EXAMPLES_MAX: usize = 3;
 /// A notice names this many of the checks for which a zone does not count.
 pub(crate) const NAMED_MAX: usize = 10;
 
-/// Counts the runs of `span`, unless the failure is over.
+/// Counts the runs of `span`, unless the failure is over. An episode that a move has left behind
+/// counts them with its copy.
 pub(crate) fn count_runs(state: &mut State, id: &str, span: &SlotSpan<'_>, class: Class) {
     let is_closed = state.episodes.get(id).is_some_and(|episode| episode.over_at_us != 0);
     if class == Class::Missed || is_closed && !bugs::is_active(Bug::ClosedIncidentGrows) {
@@ -30,10 +31,18 @@ pub(crate) fn count_runs(state: &mut State, id: &str, span: &SlotSpan<'_>, class
     if let Some(newest) = &mut episode.outage {
         bad_runs::count_with_recurrences(&mut episode.earlier_outages, newest, span, class);
     }
+    if !episode.predecessor.is_empty() {
+        let left_behind = episode.predecessor.clone();
+        count_runs(state, &left_behind, span, class);
+    }
 }
 
 /// Replaces the newest period of failure with `periods`, which are sorted by age.
 pub(crate) fn update_periods(state: &mut State, id: &str, mut periods: Vec<BadRuns>) {
+    let left_behind = state.episodes.get(id).map(|episode| episode.predecessor.clone());
+    if let Some(left_behind) = left_behind.filter(|other| !other.is_empty()) {
+        update_periods(state, &left_behind, periods.clone());
+    }
     let Some(episode) = episodes_mut(state).get_mut(id) else { return };
     episode.outage = periods.pop();
     episode.earlier_outages.extend(periods);

@@ -73,9 +73,12 @@ impl<'a> Incident<'a> {
     }
 
     /// The part of the incident with some of its episodes, or `None` if it has none of them.
+    /// An episode that a move has left behind does not lead it, if its copy can.
     pub fn part(&self, is_included: impl Fn(&EpisodeRecord) -> bool) -> Option<Incident<'a>> {
         let episodes = self.episodes.iter().copied().filter(|episode| is_included(episode));
-        let episodes: Vec<&EpisodeRecord> = episodes.collect();
+        let mut episodes: Vec<&EpisodeRecord> = episodes.collect();
+        episodes
+            .sort_by_key(|e| (own_number(e) != self.number, e.is_consequence, e.is_left_behind));
         (!episodes.is_empty()).then_some(Incident { number: self.number, episodes })
     }
 

@@ -187,13 +187,13 @@ fn continued<'a>(state: &'a State, episode: &EpisodeRecord) -> Vec<&'a EpisodeRe
 
 /// The checks of an alert, and which of their runs fail it.
 fn subject_of(state: &State, episode: &EpisodeRecord) -> Option<(Vec<String>, Failing)> {
-    let namespace = episode.namespace.as_str();
     let is_drill = episode.source.as_ref().is_some_and(|source| source.origin() == Origin::Drill);
     if is_drill || episode.continued_in != 0 {
         return None;
     }
     if let Some(burn) = subjects::burn_of_runs(episode) {
-        let checks = recorded::checks_of_budget(state, namespace, &burn.probe)?;
+        let (namespace, probe) = subjects::locate_probe(episode, &burn.probe);
+        let checks = recorded::checks_of_budget(state, namespace, probe)?;
         let failing = match burn.max_duration_us {
             0 => Failing::Bad,
             limit_us => Failing::BadOrSlow(limit_us),
@@ -206,6 +206,7 @@ fn subject_of(state: &State, episode: &EpisodeRecord) -> Option<(Vec<String>, Fa
         Problem::Slow(slow) => Failing::Slow(slow.rule?.limit_us),
         _ => return None,
     };
+    let (namespace, probe) = subjects::locate_probe(episode, probe);
     Some((vec![CheckName { namespace, probe, target }.to_string()], failing))
 }
 

@@ -121,6 +121,15 @@ pub(super) fn of_episode(episode: &EpisodeRecord) -> OutageSubject {
     subject
 }
 
+/// The present namespace and name of `probe`, whose runs an episode is about. They differ from the
+/// episode's own if the probe has moved without it.
+pub(crate) fn locate_probe<'a>(episode: &'a EpisodeRecord, probe: &'a str) -> (&'a str, &'a str) {
+    match &episode.moved_subject {
+        Some(moved) => (moved.namespace.as_str(), moved.name.as_str()),
+        None => (episode.namespace.as_str(), probe),
+    }
+}
+
 /// The outages of the checks whose runs a burn alert counts.
 pub(crate) fn under_burn<'a>(
     state: &'a State,
@@ -128,10 +137,8 @@ pub(crate) fn under_burn<'a>(
 ) -> impl Iterator<Item = &'a OutageRecord> + use<'a> {
     let found = burn_of_runs(episode).map(|burn| {
         let limits = [0, burn.max_duration_us];
-        let prefix = match &episode.moved_subject {
-            Some(moved) => key::prefix(&[&moved.namespace, &moved.name]),
-            None => key::prefix(&[&episode.namespace, &burn.probe]),
-        };
+        let (namespace, probe) = locate_probe(episode, &burn.probe);
+        let prefix = key::prefix(&[namespace, probe]);
         let all = state.outages.prefix(&prefix);
         all.filter(move |o| {
             of(o).kind() == SubjectKind::Check

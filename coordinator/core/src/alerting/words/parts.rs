@@ -1,10 +1,11 @@
 //! The parts of the words about a problem, and how they are put together.
 
 use probity_proto::suggested;
-use probity_proto::v1::{Observed, Reason};
+use probity_proto::v1::{EpisodeRecord, Observed, Reason};
 
 use super::zones;
 use crate::alerting::outages::outage::{Kind, Outage, Status};
+use crate::alerting::outages::subjects;
 
 /// The parts from which the words about a problem are put together. Empty parts are left out.
 #[derive(Debug, Default)]
@@ -32,6 +33,17 @@ impl Parts {
     pub(super) fn pointing_at(self, probe: &str, namespace: &str, shown: &str) -> Parts {
         let next_step = format!("`{}` shows {shown}", suggested::describe_probe(probe, namespace));
         Parts { next_step, next_step_probe: Some(probe.to_owned()), ..self }
+    }
+
+    /// Like [`Parts::pointing_at`], for the probe of an episode, which may have moved.
+    pub(super) fn pointing_at_own(
+        self,
+        episode: &EpisodeRecord,
+        probe: &str,
+        shown: &str,
+    ) -> Parts {
+        let (namespace, probe) = subjects::locate_probe(episode, probe);
+        self.pointing_at(probe, namespace, shown)
     }
 
     pub(super) fn of_state(subject: &str, state: &str) -> Parts {

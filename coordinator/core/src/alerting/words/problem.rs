@@ -63,7 +63,7 @@ pub(super) fn describe(
     let (namespace, name) = (&episode.namespace, episode.source().label().1);
     let (subject, now) =
         (subject(episode), state.map_or(episode.fired_at_us, |s| s.calendar().date_us(s.now())));
-    let show_runs = |parts: Parts| parts.pointing_at(name, namespace, "the runs");
+    let show_runs = |parts: Parts| parts.pointing_at_own(episode, name, "the runs");
     let observed = evidence.observed.clone().unwrap_or_default();
     let present = match &evidence.problem {
         Some(Problem::Down(_)) => {
@@ -335,7 +335,7 @@ fn burn(
     let parts = Parts { extent, outlook, why, ..Parts::of_state(&b.service, problem) };
     if !probe.is_empty() {
         let shown = if problem == "slow" { "the slow runs" } else { "the failed runs" };
-        return parts.pointing_at(probe, namespace, shown);
+        return parts.pointing_at_own(episode, probe, shown);
     }
     let explain = format!("probity slo explain {} -n {namespace}", episode.slo);
     Parts { next_step: format!("`{explain}` shows the numbers"), ..parts }
