@@ -278,6 +278,18 @@ fn alerts_that_a_move_has_left_behind_tell_the_whole_outage() {
 }
 
 #[test]
+fn acknowledgement_in_the_new_namespace_covers_the_former_page() {
+    let mut on_call = moved_with_slo();
+    let number = *incidents::all(&on_call.world.state).keys().next().expect("an incident");
+
+    on_call.acknowledge("pay", number, false);
+
+    let state = &on_call.world.state;
+    let waiting = state.episodes.iter().filter(|e| e.is_left_behind && e.acknowledgement.is_none());
+    assert_eq!(Vec::from_iter(waiting.map(|episode| &episode.id)), [""; 0]);
+}
+
+#[test]
 fn moved_incident_has_the_new_namespace_for_a_reader_of_both() {
     let on_call = moved_with_slo();
 

@@ -103,7 +103,12 @@ fn is_known(episode: &EpisodeRecord) -> bool {
 }
 
 fn may_change(namespace: &str, incident: &incidents::Incident<'_>, e: &EpisodeRecord) -> bool {
-    namespace == e.namespace || namespace == incident.lead().namespace
+    let is_copy =
+        |own: &EpisodeRecord| own.namespace == namespace && own.former_ids.contains(&e.id);
+    namespace == e.namespace
+        || namespace == incident.lead().namespace
+        // An alert that has moved here still has its page at the former receivers.
+        || e.is_left_behind && incident.open().any(is_copy)
 }
 
 /// Adds the other open episodes of the incidents of `named`, as far as their namespaces may.
