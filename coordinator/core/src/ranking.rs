@@ -67,6 +67,8 @@ const GRANTS: &str = "probe/grants";
 /// Capabilities that a check may require. A probe option needs a capability here only if an older
 /// prober would silently ignore the option instead of rejecting the check.
 const NEEDED: [&str; 7] = [HTTP3, FAIL_ON, OLD_TLS, SECRETS, GRANTS, CHOSEN_TESTS, WARNINGS];
+/// Those of [`NEEDED`] that the coordinators of the last release ignore.
+pub(crate) const NEWLY_NEEDED: [&str; 1] = [GRANTS];
 
 /// The capabilities that a prober must have to run a check.
 pub(crate) fn needs(spec: &CheckSpec) -> Vec<String> {

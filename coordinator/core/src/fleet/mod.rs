@@ -278,8 +278,7 @@ pub(crate) fn change(state: &mut State, op: &FleetChange) {
                 && zone::is_for_faults_only(p)
                     == hello.capabilities.iter().any(|c| c.name == zone::FAULTS_ONLY)
                 && offers::usable(&p.capabilities).eq(offers::usable(&hello.capabilities))
-                && ranking::needed_capabilities(&p.capabilities)
-                    == ranking::needed_capabilities(&hello.capabilities)
+                && list_needed(state, &p.capabilities) == list_needed(state, &hello.capabilities)
         };
         relabelled |= old.is_some_and(|p| !same(p));
         if old.is_none_or(|p| !p.alive) {
@@ -308,6 +307,15 @@ pub(crate) fn change(state: &mut State, op: &FleetChange) {
         rebalance::compare_newcomers(state, newcomers);
     }
     remove_leavers(state);
+}
+
+/// The capabilities of a prober whose change places all checks again.
+fn list_needed(state: &State, capabilities: &[Capability]) -> Vec<&'static str> {
+    let mut names = ranking::needed_capabilities(capabilities);
+    if !state.follows(Rule::NewCapabilities) {
+        names.retain(|name| !ranking::NEWLY_NEEDED.contains(name));
+    }
+    names
 }
 
 fn keep_absent(state: &mut State, until: i64) {

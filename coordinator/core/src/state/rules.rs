@@ -128,4 +128,6 @@ rules! {
     PlannedFailures = 8;
     /// The uptime stores recurring errors as one outage, with their rate.
     ErrorRates = 8;
+    /// A prober that gains a capability of this release has all checks placed again.
+    NewCapabilities = 8;
 }
