@@ -184,6 +184,7 @@ fn shifts_with_rare_coincidences_break_no_rule() {
         2_944_959_635, // A failure is reported just after the incident before it has closed.
         3_189_219_848, // A silence ends between the bad runs of a partial failure.
         3_189_219_921, // A target recovers and fails again before its burn alert is renewed.
+        3_300_000_011, // A burn alert outlasts its own outages, while an older one is recovering.
         4_253_232_284, // A partial failure returns in full, and is acknowledged before its alert.
         4_253_232_435, // The slow rule of a partial failure is acknowledged before the fast one.
         4_284_352_380, // A bad run is reported after the deletion of its probe closed the incident.

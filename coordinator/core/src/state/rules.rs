@@ -128,6 +128,8 @@ rules! {
     PlannedFailures = 8;
     /// The uptime stores recurring errors as one outage, with their rate.
     ErrorRates = 8;
+    /// A burn alert is not renewed for failures that its episode already begins with.
+    SingleRenewal = 8;
     /// A prober that gains a capability of this release has all checks placed again.
     NewCapabilities = 8;
 }

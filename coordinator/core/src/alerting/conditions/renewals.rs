@@ -20,7 +20,7 @@ use crate::alerting::outages::worsening::{self, stands_for};
 use crate::alerting::outages::{self, subjects};
 use crate::checks;
 use crate::slo::buckets::scaled;
-use crate::state::State;
+use crate::state::{Rule, State};
 use crate::table::{Key, path_key};
 
 /// An alert of a probe is renewed after this many bad runs. One is enough for a job.
@@ -91,7 +91,8 @@ fn follow_burn(state: &mut State, id: &str) {
     } else {
         let own = || subjects::outages_of(state, &episode);
         let is_outdated = own().all(|outage| !stands_for(&episode, outage));
-        own().map(|outage| outage.notified_until_us).max().filter(|at| is_outdated && *at != 0)
+        let notified_us = own().map(|outage| outage.notified_until_us).max();
+        notified_us.filter(|at| is_outdated && *at != 0 && !begins_after(state, &episode, *at))
     };
     if new.bad < judged.bad_needed() && !since_us.is_some_and(|at| judged.fires_since(state, at)) {
         return;
@@ -100,6 +101,12 @@ fn follow_burn(state: &mut State, id: &str) {
     let Some(runs) = runs.or(episode.outage.filter(|_| since_us.is_none())) else { return };
     let found = evidence::of_burn(state, &judged.alert, &judged.spec, &judged.rule, Some(runs));
     renew(state, &episode, found, new.onset_us.unwrap_or(runs.first_us));
+}
+
+/// Whether an episode has only the failures from `at_us` on. Their outages can be over, while an
+/// older one that it never joined is still recovering.
+fn begins_after(state: &State, episode: &EpisodeRecord, at_us: i64) -> bool {
+    state.follows(Rule::SingleRenewal) && episode.outage.is_some_and(|runs| runs.first_us >= at_us)
 }
 
 /// The present failure of a burn alert, from `since_us`. The ledger has counts only for its whole
