@@ -228,6 +228,7 @@ fn align_rankings(place: &str, old: &mut Value, new: &mut Value) {
     } else if place == "uptime" {
         let [old, new] = [old, new].map(|report| list_at(report, "/items").expect("probes"));
         for (old, new) in old.iter_mut().zip(new) {
+            drop_joined_errors(old, new);
             let count = old["outageCount"].as_u64().expect("a count") as usize;
             let [old, new] = [old, new].map(|probe| list_at(probe, "/outages"));
             let (Some(old), Some(new)) = (old, new) else { continue };
@@ -239,6 +240,27 @@ fn align_rankings(place: &str, old: &mut Value, new: &mut Value) {
             }
         }
     }
+}
+
+/// Recurring errors that were not settled yet are now one outage. Removes it, and the old outages
+/// within it. The history lists all the others, so a report's count and selection may differ.
+fn drop_joined_errors(old: &mut Value, new: &mut Value) -> Option<()> {
+    let is_report = old.get("outageCount").is_some();
+    let (before, now) = (list_at(old, "/outages")?, list_at(new, "/outages")?);
+    let joined = now.extract_if(.., |outage| outage["errorPercent"].is_u64()).next()?;
+    let time = |value: &Value| value.as_str()?.parse::<jiff::Timestamp>().ok();
+    let is_within = |part: &mut Value| {
+        time(&joined["start"]) <= time(&part["start"]) && time(&part["end"]) <= time(&joined["end"])
+    };
+    assert!(before.extract_if(.., is_within).count() > 0, "no old outage is in {joined}");
+    if is_report {
+        now.retain(|one| before.iter().any(|other| other["start"] == one["start"]));
+        before.retain(|one| now.iter().any(|other| other["start"] == one["start"]));
+        let count = before.len();
+        old["outageCount"] = count.into();
+        new["outageCount"] = count.into();
+    }
+    Some(())
 }
 
 fn list_at<'a>(value: &'a mut Value, pointer: &str) -> Option<&'a mut Vec<Value>> {
@@ -284,6 +306,7 @@ pub(crate) fn compare(commit: &str, capture: &str) {
             }
             let place = path.split('?').next().unwrap_or(path);
             let mut old = old.clone();
+            drop_joined_errors(&mut old, &mut new);
             align_rankings(place, &mut old, &mut new);
             found.extend(differences(commit, place, &old, &new));
         }
