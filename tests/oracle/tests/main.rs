@@ -60,6 +60,9 @@ const PINNED: [u64; 15] = [
     4_284_353_284, // A silent job reports again while its wait is extended.
     4_284_353_457, // After an edit, errors in one zone delay the verdict while the other recovers.
 ];
+/// The same for the situations. In both, a good run follows a gap in the results of an outage.
+const PINNED_SITUATIONS: [(Situation, u64); 2] =
+    [(Situation::Restart, 3_400_000_005), (Situation::DeadProber, 3_400_000_004)];
 /// So many false statements are printed for each surface and reason.
 const EXAMPLES_MAX: usize = 2;
 
@@ -197,7 +200,11 @@ fn verify_seeds(situation: Situation, seeds: &[u64]) -> BTreeMap<(Surface, Kind)
 
 /// Also fails if no surface makes the kind of statement that the situation is about.
 fn verify_situation(situation: Situation, expected: Kind) {
-    let seeds = seeds(SITUATION_SHARE);
+    let mut seeds = seeds(SITUATION_SHARE);
+    if number("PROBITY_FIRST_SEED").is_none() {
+        let pinned = PINNED_SITUATIONS.into_iter().filter(|(own, _)| *own == situation);
+        seeds.extend(pinned.map(|(_, seed)| seed));
+    }
     let verified = verify_seeds(situation, &seeds);
     let is_stated = verified.keys().any(|(_, kind)| *kind == expected);
     assert!(is_stated || seeds.len() < VARIANTS, "never stated: {expected:?}");

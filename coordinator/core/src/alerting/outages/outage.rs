@@ -248,7 +248,7 @@ fn from_record(
     let starts = all.iter().map(|(_, one)| one.run_history.start_of(alerted_us, time_us.start));
     let start_us = starts.min()?;
     let mut story = Story::default();
-    let mut failing_checks = BTreeSet::new();
+    let mut latest = Latest::default();
     for (check, mut recorded) in all {
         recorded.run_history = recorded.run_history.since(start_us);
         if last.resolved_at_us != 0 {
@@ -262,14 +262,7 @@ fn from_record(
         }
         let periods = periods_of(&recorded);
         let Some(last) = periods.last() else { continue };
-        let is_failing = if episode.is_ongoing() {
-            last.good_us.is_none() || recorded.run_history.keeps_failing(last)
-        } else {
-            last.good_us.is_none() && last.last_bad_us > episode.resolved_at_us
-        };
-        if is_failing {
-            failing_checks.insert(check.clone());
-        }
+        latest.add(state, episode, &check, &recorded, last);
         story.unrecovered_zones.extend(unrecovered_zones(state, episode, &check, &recorded));
         let whole = recorded.run_history.failures().iter().filter(|failure| failure.is_of_zone());
         story.failed_zones.extend(whole.map(|failure| recorded.zones[failure.zone].clone()));
@@ -278,7 +271,7 @@ fn from_record(
         let part = parts::recorded(check, start_us..end, &recorded, failing);
         story.add_part(part, periods);
     }
-    decide_status(state, episode, &failing_checks, &mut story);
+    decide_status(state, episode, &latest, &mut story);
     Some(story)
 }
 
@@ -336,20 +329,53 @@ fn lacks_report(state: &State, check: &str) -> bool {
     job.is_some_and(|job| job_schedule::is_result_missing(job, state.now()))
 }
 
-/// `failing` has the checks whose latest period goes on.
-fn decide_status(
-    state: &State,
-    episode: &EpisodeRecord,
-    failing: &BTreeSet<String>,
-    story: &mut Story,
-) {
+/// The checks of an episode, by their latest period.
+#[derive(Default)]
+struct Latest {
+    /// The period goes on.
+    failing: BTreeSet<String>,
+    /// Results are missing after the period, and its last bad run is old.
+    before_gap: BTreeSet<String>,
+}
+
+impl Latest {
+    fn add(
+        &mut self,
+        state: &State,
+        episode: &EpisodeRecord,
+        check: &str,
+        recorded: &Recorded,
+        period: &Period,
+    ) {
+        let is_failing = if episode.is_ongoing() {
+            period.good_us.is_none() || recorded.run_history.keeps_failing(period)
+        } else {
+            period.good_us.is_none() && period.last_bad_us > episode.resolved_at_us
+        };
+        if is_failing {
+            self.failing.insert(check.to_owned());
+        }
+        let is_old = |check| !history::is_recent(state, check, period.last_bad_us);
+        if !period.is_job && !period.is_end_seen && state.checks.get(check).is_some_and(is_old) {
+            self.before_gap.insert(check.to_owned());
+        }
+    }
+}
+
+fn decide_status(state: &State, episode: &EpisodeRecord, latest: &Latest, story: &mut Story) {
+    let Latest { failing, before_gap } = latest;
     if episode.is_over() {
         return;
     }
     let check_of = |outage: &&OutageRecord| subjects::check(state, subjects::of(outage));
+    // The first good run after a gap ends neither the period nor the verdict.
+    let rests_on_old_runs = |check: &CheckRecord| {
+        before_gap.contains(&check.check)
+            && (failing.contains(&check.check) || check.verdict() == Verdict::Down)
+    };
     let (unknown, known): (Vec<_>, Vec<_>) = subjects::outages_of(state, episode).partition(|o| {
         ending::lacks_results(state, o)
-            || check_of(o).is_some_and(|check| lacks_report(state, &check.check))
+            || check_of(o).is_some_and(|c| lacks_report(state, &c.check) || rests_on_old_runs(c))
     });
     let is_current = |check: &String| {
         state.checks.holds(check) && unknown.iter().filter_map(check_of).all(|c| c.check != *check)
