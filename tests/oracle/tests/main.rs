@@ -60,9 +60,12 @@ const PINNED: [u64; 15] = [
     4_284_353_284, // A silent job reports again while its wait is extended.
     4_284_353_457, // After an edit, errors in one zone delay the verdict while the other recovers.
 ];
-/// The same for the situations. In both, a good run follows a gap in the results of an outage.
-const PINNED_SITUATIONS: [(Situation, u64); 2] =
-    [(Situation::Restart, 3_400_000_005), (Situation::DeadProber, 3_400_000_004)];
+/// The same for the situations.
+const PINNED_SITUATIONS: [(Situation, u64); 3] = [
+    (Situation::Restart, 3_400_000_005), // The first good run follows a gap.
+    (Situation::DeadProber, 3_400_000_004), // The prober of the only failing zone returns.
+    (Situation::DeadProber, 3_400_000_102), // One zone recovers while the other is silent.
+];
 /// So many false statements are printed for each surface and reason.
 const EXAMPLES_MAX: usize = 2;
 

@@ -334,7 +334,7 @@ fn lacks_report(state: &State, check: &str) -> bool {
 struct Latest {
     /// The period goes on.
     failing: BTreeSet<String>,
-    /// Results are missing after the period, and its last bad run is old.
+    /// Results are missing after the bad runs that keep the period open, and those are old.
     before_gap: BTreeSet<String>,
 }
 
@@ -355,8 +355,14 @@ impl Latest {
         if is_failing {
             self.failing.insert(check.to_owned());
         }
-        let is_old = |check| !history::is_recent(state, check, period.last_bad_us);
-        if !period.is_job && !period.is_end_seen && state.checks.get(check).is_some_and(is_old) {
+        let record = state.checks.get(check);
+        let is_old = |at_us| record.is_some_and(|check| !history::is_recent(state, check, at_us));
+        // A silent zone keeps the period open after the other zones have recovered.
+        let open = recorded.run_history.failures().iter().filter(|failure| failure.is_open);
+        let is_kept_open = period.good_us.is_none()
+            && !recorded.run_history.keeps_failing(period)
+            && open.map(|failure| failure.time_us.end).max().is_some_and(is_old);
+        if !period.is_job && !period.is_end_seen && (is_old(period.last_bad_us) || is_kept_open) {
             self.before_gap.insert(check.to_owned());
         }
     }
