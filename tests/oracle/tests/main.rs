@@ -43,7 +43,7 @@ const CLOSED_OUTAGE_SHARE: u64 = 100;
 /// Fewer histories may lack a statement of `EXPECTED` by chance.
 const EXPECTED_SEEDS_MIN: usize = 48;
 /// Histories with rare coincidences. They run unless `PROBITY_FIRST_SEED` is set.
-const PINNED: [u64; 15] = [
+const PINNED: [u64; 16] = [
     484_776_067,   // The only working zone loses its prober.
     484_776_852,   // After a restart, a zone with one bad run reports before the others.
     2_944_959_232, // A zone recovers in the period of a burn alert.
@@ -54,6 +54,7 @@ const PINNED: [u64; 15] = [
     2_944_959_751, // A job stays silent through a restart of the coordinator.
     2_944_959_764, // One target recovers while another is down and has no alert yet.
     2_944_959_816, // A job stays silent through a restart of all processes.
+    3_400_000_173, // One probe of an incident is down, and another has scattered errors.
     4_284_352_545, // One target of an SLO recovers while the errors of another go on.
     4_284_352_713, // Scattered errors in two zones go on after their alert has resolved.
     4_284_352_800, // An alert about scattered errors outlasts the verdict "down".

@@ -83,7 +83,9 @@ fn without_alerts<'a>(state: &'a State, summary: &Summary<'a>) -> Object<wire::I
     };
     let failed = if several.is_empty() { Vec::new() } else { summary.failed_probes() };
     let outage = summary.story.outage();
-    let numbers = outage.and_then(|outage| outage.kind_text()).map(|text| format!("; {text}"));
+    // The error rate of several probes is not that of the one in the headline.
+    let own = outage.filter(|outage| failed.len() <= 1 || outage.error_percent().is_none());
+    let numbers = own.and_then(|outage| outage.kind_text()).map(|text| format!("; {text}"));
     let [headline, display_headline] = headlines(state, summary, &failed)
         .map(|headline| headline + numbers.as_deref().unwrap_or_default());
     named("Incident", &lead.namespace, &incident.number().to_string()).with(wire::Incident {
