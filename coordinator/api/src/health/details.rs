@@ -11,10 +11,7 @@ use probity_proto::reason::Class;
 use probity_proto::v1::{CheckRecord, Reason, Verdict};
 use probity_proto::zone;
 
-use super::state::{
-    Alerted, Assessor, counted_votes, failing_votes, find_cover, has_prober,
-    zones_lost_while_failing,
-};
+use super::state::{Alerted, Assessor, counted_votes, failing_votes, find_cover, has_prober};
 use super::{evidence, triggers};
 use crate::fleet::zones::names;
 use crate::read::convert::time;
@@ -58,7 +55,7 @@ fn add_absence(health: &mut Health, state: &State, check: &CheckRecord) {
     if check.verdict() == Verdict::Unknown {
         health.since = time(check.verdict_since_us);
     }
-    let lost = zones_lost_while_failing(state, check);
+    let lost = history::zones_lost_while_failing(state, check);
     let ends_us = lost.iter().filter_map(|z| history::last_bad_of_zone_us(state, check, z.zone));
     health.last_failure_at = ends_us.max().and_then(time);
     health.since = health.last_failure_at.or(health.since);

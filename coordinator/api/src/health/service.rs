@@ -13,7 +13,7 @@ use probity_proto::v1::{CheckRecord, Verdict};
 
 use super::details::describe;
 use super::probe::extend;
-use super::state::{Assessor, has_failing_zone, kept_verdict, windows, zones_lost_while_failing};
+use super::state::{Assessor, has_failing_zone, kept_verdict, windows};
 use crate::read::convert::time;
 
 /// The zones are read for this many failing targets of each probe, which keeps the read short.
@@ -112,7 +112,7 @@ impl Parts {
 
     /// A zone that fell silent while it failed must not hide that the other zones work.
     fn add_without_data(&mut self, state: &State, check: &CheckRecord) {
-        let lost = zones_lost_while_failing(state, check);
+        let lost = history::zones_lost_while_failing(state, check);
         if !lost.is_empty() && has_working_zone(state, check) {
             self.up += 1;
             let names = Vec::from_iter(lost.iter().map(|zone| zone.zone.to_owned()));

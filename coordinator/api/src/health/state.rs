@@ -8,7 +8,7 @@ use probity_core::alerting::dependents;
 use probity_core::alerting::open::{self, OpenAlert};
 use probity_core::alerting::outage::{self, Outage, Status};
 use probity_core::checks::prober_state;
-use probity_core::checks::zones::view::{Condition, ZoneView};
+use probity_core::checks::zones::view::Condition;
 use probity_core::{State, assign, history, maintenance, pair_key, pair_prefix, resource_key};
 use probity_proto::ResourceKind;
 use probity_proto::reason::Class;
@@ -104,7 +104,7 @@ impl Assessor {
         {
             return HealthState::Degraded;
         }
-        if zones_lost_while_failing(state, check).is_empty() {
+        if history::zones_lost_while_failing(state, check).is_empty() {
             HealthState::Recovering
         } else {
             HealthState::NoData
@@ -197,24 +197,6 @@ fn has_failing_vote(check: &CheckRecord) -> bool {
 pub(super) fn has_failing_zone(state: &State, check: &CheckRecord) -> bool {
     has_failing_vote(check)
         && history::current_zones(state, check).iter().any(|z| z.condition == Condition::Down)
-}
-
-/// The zones that were failing, and have no recent result.
-pub(super) fn zones_lost_while_failing<'a>(
-    state: &'a State,
-    check: &'a CheckRecord,
-) -> Vec<ZoneView<'a>> {
-    let is_outdated = |run: &VoterRecord| {
-        run.last_reason().class() == Class::Missed
-            || !history::is_recent(state, check, run.last_at_us)
-    };
-    let mut zones = history::current_zones(state, check);
-    zones.retain(|zone| {
-        zone.failing_since_us.is_some()
-            && zone.condition != Condition::Down
-            && zone.newest.is_none_or(is_outdated)
-    });
-    zones
 }
 
 /// The votes of the healthy probers whose runs count. A job has a vote, but no prober's record.

@@ -33,7 +33,9 @@ mod uptime;
 pub use cell::{Cell, Counts, PHASES};
 pub(crate) use count::{LATE_US, on_slots, recount_as_missed};
 pub(crate) use past::{REACH_US, time_of};
-pub use present::{current_zones, has_unplanned_failure, is_recent, last_bad_of_zone_us};
+pub use present::{
+    current_zones, has_unplanned_failure, is_recent, last_bad_of_zone_us, zones_lost_while_failing,
+};
 pub use probity_evaluator::periods::{overlap, union};
 pub use read::{Piece, Selection};
 pub use recorded::{DownTimes, down_times, last_bad_us, last_run_if_good_us, works_again};

@@ -30,6 +30,20 @@ pub fn current_zones<'a>(state: &'a State, check: &'a CheckRecord) -> Vec<ZoneVi
     zones
 }
 
+/// The zones that were failing, and have no recent result.
+pub fn zones_lost_while_failing<'a>(state: &'a State, check: &'a CheckRecord) -> Vec<ZoneView<'a>> {
+    let is_outdated = |run: &VoterRecord| {
+        run.last_reason().class() == Class::Missed || !is_recent(state, check, run.last_at_us)
+    };
+    let mut zones = current_zones(state, check);
+    zones.retain(|zone| {
+        zone.failing_since_us.is_some()
+            && zone.condition != Condition::Down
+            && zone.newest.is_none_or(is_outdated)
+    });
+    zones
+}
+
 /// The latest stored bad run of a zone.
 pub fn last_bad_of_zone_us(state: &State, check: &CheckRecord, zone: &str) -> Option<i64> {
     let own = all_streaks(state, &check.check).filter(|streak| streak.zone == zone.as_bytes());

@@ -22,6 +22,7 @@ use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::alerts::regional;
 use crate::alerting::{AlertSource, HasSource};
 use crate::checks::zones::record;
+use crate::checks::zones::view::Condition;
 use crate::checks::{self, job_schedule, prober_state, verdict};
 use crate::history::recorded::{self, Failing, Recorded};
 use crate::history::{self, REACH_US};
@@ -334,7 +335,7 @@ fn lacks_report(state: &State, check: &str) -> bool {
 struct Latest {
     /// The period goes on.
     failing: BTreeSet<String>,
-    /// Results are missing after the bad runs that keep the period open, and those are old.
+    /// The bad runs that could still count are old, and results are missing after them.
     before_gap: BTreeSet<String>,
 }
 
@@ -355,14 +356,17 @@ impl Latest {
         if is_failing {
             self.failing.insert(check.to_owned());
         }
-        let record = state.checks.get(check);
-        let is_old = |at_us| record.is_some_and(|check| !history::is_recent(state, check, at_us));
-        // A silent zone keeps the period open after the other zones have recovered.
-        let open = recorded.run_history.failures().iter().filter(|failure| failure.is_open);
-        let is_kept_open = period.good_us.is_none()
-            && !recorded.run_history.keeps_failing(period)
-            && open.map(|failure| failure.time_us.end).max().is_some_and(is_old);
-        if !period.is_job && !period.is_end_seen && (is_old(period.last_bad_us) || is_kept_open) {
+        let Some(record) = state.checks.get(check).filter(|_| !period.is_job) else { return };
+        let is_old = !period.is_end_seen && !history::is_recent(state, record, period.last_bad_us);
+        // A silent zone keeps the period open, or the verdict, after the others have recovered.
+        let is_of_silent_zone = || {
+            !recorded.run_history.keeps_failing(period)
+                && !history::zones_lost_while_failing(state, record).is_empty()
+                && history::current_zones(state, record)
+                    .iter()
+                    .all(|z| z.condition != Condition::Down)
+        };
+        if is_old || is_of_silent_zone() {
             self.before_gap.insert(check.to_owned());
         }
     }
