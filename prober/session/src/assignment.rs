@@ -378,7 +378,10 @@ impl Assignment {
         }
     }
 
-    fn add_to_row(&mut self, piece: PendingOutcome, now_us: i64) {
+    fn add_to_row(&mut self, mut piece: PendingOutcome, now_us: i64) {
+        if self.is_copy {
+            piece.run.packets = None;
+        }
         let level = self.count_exceeded(&piece.run);
         self.row.add(self.row_n, piece.count, level, piece.run, now_us);
         self.row_n += piece.count;

@@ -1,6 +1,8 @@
 //! The open row of an assignment, to which new outcomes are added. It holds the run-length encoded
-//! outcomes of consecutive slots, a latency sketch, and details of a few runs.
+//! outcomes of consecutive slots, a latency sketch, the packets of pings, and details of a few
+//! runs.
 
+use probity_proto::packets::ROW_ENTRIES_MAX;
 use probity_proto::reason::Class;
 use probity_proto::slots::GAME_DAY_RUNS_MAX;
 use probity_proto::text::shorten;
@@ -22,6 +24,7 @@ const NEW_STEADY_AFTER: u32 = 2;
 /// Limits of a merged row, well below those of the coordinators.
 const MERGED_SLOTS_MAX: u64 = 100_000;
 const MERGED_OUTCOMES_MAX: usize = 200;
+const MERGED_PACKETS_MAX: usize = 100;
 
 #[derive(Debug)]
 pub(crate) struct OpenRow {
@@ -96,7 +99,14 @@ impl OpenRow {
         open.is_urgent = true;
     }
 
-    pub(crate) fn add(&mut self, n: u64, count: u64, slower_than: u32, run: RunDone, now_us: i64) {
+    pub(crate) fn add(
+        &mut self,
+        n: u64,
+        count: u64,
+        slower_than: u32,
+        mut run: RunDone,
+        now_us: i64,
+    ) {
         let good = run.reason == Reason::Good;
         let Open { row, newest_good, is_urgent, .. } = open_at(&mut self.open, n, now_us);
         match run.reason.class() {
@@ -132,7 +142,12 @@ impl OpenRow {
             row.retried += count;
         }
         if good {
-            add_to_sketch(row.latency.get_or_insert_default(), run.duration_us);
+            row.latency.get_or_insert_default().add_duration(run.duration_us);
+        }
+        if let Some(packets) = run.packets.take()
+            && run.reason.class() != Class::Missed
+        {
+            add_packets(row, n, *packets);
         }
         if run.started_at_us == 0 && run.message.is_empty() {
             return;
@@ -231,21 +246,12 @@ fn truncate(mut text: String) -> String {
     text
 }
 
-/// Adds a latency to a log-linear histogram with 16 buckets per power of two.
-fn add_to_sketch(sketch: &mut LatencySketch, us: u64) {
-    let us = us.max(1);
-    let exponent = us.ilog2();
-    let fraction = if exponent >= 4 { us >> (exponent - 4) } else { us << (4 - exponent) } & 15;
-    add_to_bucket(sketch, 16 * exponent + fraction as u32, 1);
-}
-
-fn add_to_bucket(sketch: &mut LatencySketch, index: u32, count: u64) {
-    match sketch.index.binary_search(&index) {
-        Ok(i) => sketch.count[i] += count,
-        Err(i) => {
-            sketch.index.insert(i, index);
-            sketch.count.insert(i, count);
-        }
+/// Adds the packets of the run in slot `n`.
+fn add_packets(row: &mut ReportRow, n: u64, packets: RunPackets) {
+    if row.packets.len() < ROW_ENTRIES_MAX {
+        row.packets.push(RunPackets { n, ..packets });
+    } else if let Some(last) = row.packets.last_mut() {
+        last.add_all(&packets);
     }
 }
 
@@ -255,10 +261,11 @@ pub(crate) fn can_merge(row: &ReportRow, next: &ReportRow) -> bool {
         && slots(row) + slots(next) <= MERGED_SLOTS_MAX
         && row.outcomes.len() + next.outcomes.len() <= MERGED_OUTCOMES_MAX
         && row.game_day_runs.len() + next.game_day_runs.len() <= GAME_DAY_RUNS_MAX
+        && row.packets.len() + next.packets.len() <= MERGED_PACKETS_MAX
 }
 
-/// Appends `next` to `row`. All outcomes and latencies stay, and the details of the newest good run
-/// and of the newest other one.
+/// Appends `next` to `row`. All outcomes, latencies and packets stay, and the details of the newest
+/// good run and of the newest other one.
 pub(crate) fn merge(row: &mut ReportRow, next: &ReportRow) {
     for run in &next.outcomes {
         match row.outcomes.last_mut() {
@@ -268,9 +275,10 @@ pub(crate) fn merge(row: &mut ReportRow, next: &ReportRow) {
             _ => row.outcomes.push(*run),
         }
     }
-    for (index, count) in next.latency.iter().flat_map(|s| s.index.iter().zip(&s.count)) {
-        add_to_bucket(row.latency.get_or_insert_default(), *index, *count);
+    if let Some(latency) = &next.latency {
+        row.latency.get_or_insert_default().add_all(latency);
     }
+    row.packets.extend_from_slice(&next.packets);
     row.retried += next.retried;
     row.game_day_runs.extend_from_slice(&next.game_day_runs);
     row.game_day_good_at_us = row.game_day_good_at_us.max(next.game_day_good_at_us);
@@ -308,6 +316,7 @@ pub(crate) fn without_content(row: &ReportRow) -> ReportRow {
     ReportRow {
         outcomes: vec![OutcomeRun { count, reason: Reason::SpoolDropped as i32, slower_than: 0 }],
         latency: None,
+        packets: Vec::new(),
         details: Vec::new(),
         http_status: 0,
         retried: 0,

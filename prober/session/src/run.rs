@@ -91,4 +91,7 @@ pub struct RunDone {
     pub is_looked_at: bool,
     /// The pause that the target has asked for, or 0.
     pub pause_us: u64,
+    /// The packets of a ping. Rows have them only for planned runs: extra runs follow failures, so
+    /// their packets would overstate the loss.
+    pub packets: Option<Box<RunPackets>>,
 }

@@ -144,6 +144,7 @@ async fn attempt_with_retries(
         };
         let mut result = attempt_families(context, spec, *scope, until).await;
         result.offset = now - start;
+        result.add_packets(failed.last_mut().and_then(|before| before.packets.take()));
         let over = failed.len() >= spec.retries as usize || Instant::now() >= deadline;
         if over || result.reason.class() != Class::Bad {
             result.failed = failed;
@@ -261,7 +262,8 @@ fn combine_families(mut v6: RunResult, mut v4: RunResult) -> RunResult {
     let found = &v6.oddities | &v4.oddities;
     let certificates = most_urgent(&[&v6.certificates[..], &v4.certificates].concat());
     let certificate_expires_s = first_expiry_s(&certificates);
-    let mut deciding = if v6.reason != Reason::Good { v6 } else { v4 };
+    let (mut deciding, other) = if v6.reason != Reason::Good { (v6, v4) } else { (v4, v6) };
+    deciding.add_packets(other.packets);
     oddities::set_fact(&mut deciding.facts, &found);
     RunResult { phases, duration, oddities: found, certificate_expires_s, certificates, ..deciding }
 }
@@ -397,6 +399,20 @@ mod tests {
 
         assert_eq!(combine_families(bad.clone(), good.clone()).failed_phase, Some(0));
         assert_eq!(combine_families(good, bad).failed_phase, Some(1));
+    }
+
+    #[test]
+    fn packets_of_both_families_add_up() {
+        let ping = |reason, round_trips_ns: &[u64]| RunResult {
+            reason,
+            packets: Some(Box::new(probity_proto::v1::RunPackets::measure(2, round_trips_ns))),
+            ..RunResult::default()
+        };
+
+        let both = combine_families(ping(Reason::IcmpNoReply, &[]), ping(Reason::Good, &[9, 9]));
+
+        let counts = both.packets.and_then(|packets| packets.counts).expect("packets");
+        assert_eq!((counts.sent, counts.received), (4, 2));
     }
 
     #[test]

@@ -8,9 +8,12 @@ use http::{HeaderName, HeaderValue};
 use probity_otel::SpanIds;
 use probity_proto::certificates::first_expiry_s;
 use probity_proto::credentials;
+use probity_proto::reason::Class;
 use probity_proto::secret_refs::is_credential_name;
 use probity_proto::secret_uses::{SecretUses, Standing};
-use probity_proto::v1::{AddressFamily, CheckSpec, NetOptions, Reason, SeenCertificate};
+use probity_proto::v1::{
+    AddressFamily, CheckSpec, NetOptions, Reason, RunPackets, SeenCertificate,
+};
 use probity_resources::oddity::Oddity;
 use probity_rpc::allow_file::SecretUse;
 use probity_rpc::redact::Redactor;
@@ -76,6 +79,7 @@ pub(crate) struct Attempt<'c> {
     /// The most urgent certificates of each connection so far.
     pub(crate) certificates: Vec<SeenCertificate>,
     pub(crate) path: Vec<Hop>,
+    pub(crate) packets: Option<Box<RunPackets>>,
     pub(crate) fallback: Fallback<'c>,
     /// Counts the processor time that this attempt uses.
     pub(crate) own_work: OwnWork,
@@ -116,6 +120,7 @@ impl<'c> Attempt<'c> {
             oddities: BTreeSet::new(),
             certificates: Vec::new(),
             path: Vec::new(),
+            packets: None,
             fallback: Fallback::new(""),
             own_work: OwnWork::default(),
             hidden: Redactor::default(),
@@ -223,6 +228,7 @@ impl<'c> Attempt<'c> {
             certificate_expires_s: first_expiry_s(&certificates),
             certificates,
             path: self.path,
+            packets: if reason.class() == Class::Missed { None } else { self.packets },
             ..RunResult::default()
         }
     }

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use probity_otel::Reading;
-use probity_proto::v1::{JourneyDetail, JourneyStep, Reason, Recording, SeenCertificate};
+use probity_proto::v1::{
+    JourneyDetail, JourneyStep, Reason, Recording, RunPackets, SeenCertificate,
+};
 use probity_resources::oddity::Oddity;
 use probity_rpc::redact::Redactor;
 use probity_session::Phase;
@@ -99,4 +101,15 @@ pub struct RunResult {
     pub journey: Option<Box<JourneyDetail>>,
     /// What the browser saw in a journey that is bad.
     pub recording: Option<Box<Recording>>,
+    /// The packets of a ping, in all its attempts and address families.
+    pub packets: Option<Box<RunPackets>>,
+}
+
+impl RunResult {
+    /// Takes over the packets of another attempt of the same run.
+    pub(crate) fn add_packets(&mut self, other: Option<Box<RunPackets>>) {
+        if let Some(other) = other {
+            self.packets.get_or_insert_default().add_all(&other);
+        }
+    }
 }

@@ -453,6 +453,7 @@ pub(crate) fn outcome_of(result: RunResult, started_at_us: i64, lag_us: u64) -> 
         lag_us,
         failed_attempts: result.failed.into_iter().map(failed_attempt).collect(),
         is_looked_at: false,
+        packets: result.packets,
     }
 }
 

@@ -406,6 +406,7 @@ fn row(
         extra_run: None,
         game_day_runs: Vec::new(),
         game_day_good_at_us: 0,
+        packets: Vec::new(),
         prober: prober.to_owned(),
         spool_id: spool_id.to_owned(),
         sequence,

@@ -5,6 +5,7 @@ mod bad_days;
 mod clusters;
 mod extra_runs;
 mod faults;
+mod packets;
 mod restarts;
 mod rows;
 mod self_check;

@@ -98,9 +98,14 @@ async fn run(attempt: &mut Attempt<'_>, check: &IcmpCheck) -> Result<(), Failure
         attempt.phases.end_with_duration(mean);
     }
     exchanged?;
+    let missing = stats.missing();
+    let is_own_loss = missing > 0 && attempt.context.drops.explain(dropped_before, missing);
+    if !is_own_loss {
+        attempt.packets = Some(Box::new(stats.measurement()));
+    }
     stats.check_limits(check, ip).map_err(|failure| {
         let lost = matches!(failure.reason, Reason::IcmpLoss | Reason::IcmpNoReply);
-        if !lost || !attempt.context.drops.explain(dropped_before, stats.missing()) {
+        if !lost || !is_own_loss {
             return failure;
         }
         let message = format!("{ip}: this host dropped packets before they could be read");

@@ -7,7 +7,7 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use probity_proto::v1::{IcmpCheck, Reason};
+use probity_proto::v1::{IcmpCheck, Reason, RunPackets};
 
 use super::interface::{Event, EventKind, Stamps};
 use super::packet::IcmpError;
@@ -96,8 +96,17 @@ impl Stats {
         self.packets.iter().filter(|p| p.is_missing()).count() as u64
     }
 
+    /// The figures for the history and the metrics.
+    pub(super) fn measurement(&self) -> RunPackets {
+        RunPackets::measure(self.packets.len(), &self.rtts_as_sent_ns())
+    }
+
+    fn rtts_as_sent_ns(&self) -> Vec<u64> {
+        self.packets.iter().filter_map(|p| p.rtt_ns).collect()
+    }
+
     fn rtts_ns(&self) -> Vec<u64> {
-        let mut rtts: Vec<u64> = self.packets.iter().filter_map(|p| p.rtt_ns).collect();
+        let mut rtts = self.rtts_as_sent_ns();
         rtts.sort_unstable();
         rtts
     }
@@ -111,7 +120,7 @@ impl Stats {
 
     /// `None` with fewer than two replies.
     fn jitter_ns(&self) -> Option<u64> {
-        let rtts = Vec::from_iter(self.packets.iter().filter_map(|p| p.rtt_ns));
+        let rtts = self.rtts_as_sent_ns();
         let sum: u64 = rtts.array_windows().map(|[before, after]| before.abs_diff(*after)).sum();
         sum.checked_div(rtts.len().saturating_sub(1) as u64)
     }
