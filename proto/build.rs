@@ -28,6 +28,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .boxed(".probity.v1.ReportRow.extra_run")
         .boxed(".probity.v1.ExternalAlertsRecord.turn")
         .boxed(".probity.v1.AssignmentRecord.extra_plan")
+        .boxed(".probity.v1.AssignmentRecord.counted_packets")
+        .boxed(".probity.v1.OpenHistoryRecord.packets")
         .boxed(".probity.v1.VoterRecord.extra_results")
         .boxed(".probity.v1.CheckRecord.late_runs")
         .boxed(".probity.v1.CheckRecord.zones")

@@ -49,6 +49,7 @@ mod on_call;
 mod one_page;
 mod outages;
 mod own_failures;
+mod packets;
 mod probe_alerts;
 mod push;
 mod reach;

@@ -31,6 +31,7 @@ pub use gameday::scenarios::*;
 pub use gameday::status::*;
 pub use health::evidence::*;
 pub use health::looks::*;
+pub use health::packets::*;
 pub use health::runs::*;
 pub use health::status::*;
 pub use health::triggers::*;

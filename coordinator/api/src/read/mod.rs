@@ -10,6 +10,7 @@ pub(crate) mod kind;
 pub(crate) mod large_answers;
 pub(crate) mod named_records;
 pub mod owner_texts;
+pub(crate) mod packets;
 pub(crate) mod page;
 pub(crate) mod problems;
 pub(crate) mod read_slots;

@@ -70,6 +70,7 @@ pub(crate) fn outline(a: &AssignmentRecord) -> AssignmentRecord {
         spec: _,
         bad_by_reason: _,
         retried: _,
+        counted_packets: _,
         timeout_us,
     } = a;
     AssignmentRecord {

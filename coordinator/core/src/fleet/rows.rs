@@ -152,7 +152,7 @@ fn next_in_order(state: &mut State, row: &ReportRow) -> bool {
 
 /// Counts the outcomes of a row. Returns false if the row is invalid.
 pub(crate) fn count_row(state: &mut State, row: &ReportRow) -> bool {
-    if malformed(row).is_some() {
+    if malformed(row).is_some() || !history::accepts_packets(state, row, slots(row)) {
         return false;
     }
     let assignment = state

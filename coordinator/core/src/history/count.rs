@@ -15,7 +15,7 @@ use super::open::{ZONES_MAX, Zone, read_zones, write_zones};
 use super::records::{ensure_record, probe_of};
 use super::tally::Tally;
 use super::tier::Tier;
-use super::uptime;
+use super::{packets, uptime};
 use crate::checks::assign::{self, SlotSpan};
 use crate::maintenance;
 use crate::state::State;
@@ -38,6 +38,9 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>, row: Option<&Repo
         row.latency.as_ref().zip(newest.filter(|run| slots(span).contains(&run.n)))
     });
     add(state, span, &parts(state, span), durations);
+    if let Some(row) = row {
+        packets::on_slots(state, span, row);
+    }
     uptime::on_slots(state, span);
     if row.is_some() && state.now().saturating_sub(span.first_us()) >= LATE_US {
         let first_us = state.current.late_runs.entry(span.assignment.check.clone());
@@ -54,6 +57,7 @@ pub(crate) fn recount_as_missed(state: &mut State, span: &SlotSpan<'_>) {
     }
     parts.push((slots(span), Counts { missed: 1, ..Counts::default() }));
     add(state, span, &parts, None);
+    packets::take_back(state, span);
     uptime::take_back(state, span.assignment, assign::schedule(span.assignment).due(span.first_n));
 }
 

@@ -2,6 +2,7 @@
 //! connecting. Each zone of probers is counted separately. Buckets of 5 minutes are kept for 2
 //! days. Buckets of an hour are kept for 800 days. Beside the counts stand the streaks of
 //! runs (`streaks.rs`), from which the uptime (`uptime/`) and each text about a failure are read.
+//! Pings also have the counts of their packets (`packets/`).
 //!
 //! The history of 10,000 checks takes hundreds of megabytes, so most of it lives in files. The
 //! state holds only the newest buckets (`open.rs`). A periodic sweep moves them into *segments*,
@@ -18,6 +19,7 @@ mod coding;
 mod count;
 pub(crate) mod identities;
 mod open;
+mod packets;
 mod past;
 mod present;
 mod read;
@@ -32,6 +34,8 @@ mod uptime;
 
 pub use cell::{Cell, Counts, PHASES};
 pub(crate) use count::{LATE_US, on_slots, recount_as_missed};
+pub(crate) use packets::accepts_packets;
+pub use packets::{PACKETS_RECENT_US, PacketCell, PacketSums, packet_counters, recent_packets};
 pub(crate) use past::{REACH_US, time_of};
 pub use present::{
     current_zones, has_unplanned_failure, is_recent, last_bad_of_zone_us, zones_lost_while_failing,

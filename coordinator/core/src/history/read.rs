@@ -11,6 +11,7 @@ use probity_proto::v1::*;
 use super::cell::{self, Cell};
 use super::coding::pairs;
 use super::open::read_zones;
+use super::packets::{self, PacketCell};
 use super::shift::Shift;
 use super::tally::Tally;
 use super::tier::Tier;
@@ -47,6 +48,8 @@ fn split_check(check: &str) -> (&str, &str) {
 pub enum Piece<'a> {
     /// The label `zone` of some probers, and their runs.
     Runs(&'a str, &'a [Cell]),
+    /// The label `zone` of some probers, and the packets of their pings.
+    Packets(&'a str, &'a [PacketCell]),
     /// The uptime.
     Times(&'a Times),
 }
@@ -187,11 +190,11 @@ impl Selection {
     ) -> usize {
         self.read_pieces(load, |check, piece| match piece {
             Piece::Runs(zone, cells) => visit(check, zone, cells),
-            Piece::Times(_) => {}
+            Piece::Packets(..) | Piece::Times(_) => {}
         })
     }
 
-    /// Like [`Selection::read`], and with the uptime.
+    /// Like [`Selection::read`], and with the packets and the uptime.
     pub fn read_pieces(
         &self,
         mut load: impl FnMut(u64) -> Option<Vec<u8>>,
@@ -208,6 +211,9 @@ impl Selection {
                 for (zone, cells) in pairs(zones).filter(|(name, _)| !uptime::is_lane(name)) {
                     self.visit_runs(zone, cell::unpack(cells).collect(), |runs| visit(check, runs));
                 }
+                for (zone, cells) in packets::read_sealed(zones) {
+                    self.visit_packets(zone, cells, |piece| visit(check, piece));
+                }
                 let times = self.selected(Times::read(zones));
                 if self.checks.contains(check) || times.first_index().is_some() {
                     visit(check, Piece::Times(&times));
@@ -220,6 +226,9 @@ impl Selection {
                 let mut cells: Vec<Cell> = cell::unpack(&buckets.cells).collect();
                 cells.extend(buckets.tallies().iter().map(Tally::to_cell));
                 self.visit_runs(zone.name, cells, |runs| visit(&record.check, runs));
+            }
+            for (zone, cells) in packets::read_open(record, self.tier) {
+                self.visit_packets(zone, cells, |piece| visit(&record.check, piece));
             }
             let times = uptime::read_open(record, self.tier, self.shift.now);
             visit(&record.check, Piece::Times(&self.selected(times)));
@@ -241,6 +250,16 @@ impl Selection {
         });
         if !cells.is_empty() {
             visit(Piece::Runs(&String::from_utf8_lossy(zone), &cells));
+        }
+    }
+
+    fn visit_packets(&self, zone: &str, mut cells: Vec<PacketCell>, visit: impl FnOnce(Piece<'_>)) {
+        cells.retain_mut(|cell| {
+            cell.index = self.shift.bucket(cell.index);
+            self.has_bucket(cell.index)
+        });
+        if !cells.is_empty() {
+            visit(Piece::Packets(zone, &cells));
         }
     }
 

@@ -9,7 +9,8 @@
 //! check, a query needs only one segment from each sweep.
 //!
 //! Inside a segment, each check's name is followed by its history. The history is split by the
-//! probers' zones: each zone's name is followed by its compressed buckets. The uptime comes last.
+//! probers' zones: each zone's name is followed by its compressed buckets. The packets of pings
+//! and the uptime come last.
 
 use std::hash::Hasher;
 
@@ -20,7 +21,7 @@ use super::cell;
 use super::coding::put_field;
 use super::open::{GRACE_US, read_zones, write_zones};
 use super::tier::Tier;
-use super::{identities, past, uptime};
+use super::{identities, packets, past, uptime};
 use crate::state::{State, log_gap};
 use crate::table::Record;
 
@@ -165,6 +166,10 @@ fn take_cells(
         put_field(&mut taken, &cells);
     }
     record.zones = write_zones(&zones);
+    if let Some(oldest) = packets::take_cells(record, tier, now, &mut taken) {
+        segment.from_us = segment.from_us.min(oldest.saturating_mul(tier.width_us));
+        segment.until_us = now;
+    }
     let times = uptime::take_settled(state, check, tier);
     if let Some(oldest) = times.first_index() {
         segment.from_us = segment.from_us.min(oldest.saturating_mul(tier.width_us));
@@ -172,7 +177,8 @@ fn take_cells(
         taken.extend(times.write());
     }
     let record = state.open_history.get(check)?;
-    if record.zones.is_empty() && record.timeline.is_empty() && record.times.is_empty() {
+    let has_runs = !record.zones.is_empty() || !record.timeline.is_empty();
+    if !has_runs && record.times.is_empty() && record.packets.is_none() {
         state.open_history.remove(check);
     }
     Some(taken)

@@ -54,21 +54,9 @@ impl Tally {
         Cell {
             index: self.index,
             counts: self.counts,
-            quantiles: [50, 95, 99].map(|percent| self.percentile(percent)),
+            quantiles: [50, 95, 99].map(|percent| percentile(&self.histogram, percent)),
             phases: self.phase_sums_us.map(|sum| code_of(sum / self.sampled.max(1))),
         }
-    }
-
-    fn percentile(&self, percent: i128) -> i64 {
-        let all: i128 = self.histogram.iter().map(|(_, runs)| i128::from(*runs)).sum();
-        let mut below = 0;
-        for (code, runs) in &self.histogram {
-            below += i128::from(*runs);
-            if below * 100 >= all * percent {
-                return *code;
-            }
-        }
-        0
     }
 
     fn numbers(&mut self) -> impl Iterator<Item = &mut i64> {
@@ -104,4 +92,17 @@ impl Tally {
         }
         Some(tally)
     }
+}
+
+/// The code of a percentile in sorted pairs of code and count, or 0 if there are none.
+pub(super) fn percentile(histogram: &[(i64, i64)], percent: i128) -> i64 {
+    let all: i128 = histogram.iter().map(|(_, count)| i128::from(*count)).sum();
+    let mut below = 0;
+    for (code, count) in histogram {
+        below += i128::from(*count);
+        if below * 100 >= all * percent {
+            return *code;
+        }
+    }
+    0
 }

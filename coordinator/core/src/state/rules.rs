@@ -132,4 +132,6 @@ rules! {
     SingleRenewal = 8;
     /// A prober that gains a capability of this release has all checks placed again.
     NewCapabilities = 8;
+    /// The history counts the packets of pings, and a row with impossible packets is rejected.
+    Packets = 8;
 }

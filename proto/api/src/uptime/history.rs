@@ -7,6 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::report::{DownPeriod, uptime};
+use crate::health::packets::Packets;
 use crate::read::time::Time;
 
 /// The history of a probe. Counts are exact, even if a prober reports hours later. The durations in
@@ -73,6 +74,11 @@ pub struct Series {
     /// The mean duration of each phase that occurs: `resolve`, `connect`, `tls`, `first_byte`,
     /// `transfer`. The mean uses only the latest good run of each report that a prober sends.
     pub phase_seconds: BTreeMap<String, Durations>,
+    /// The packets of a ping probe. Absent if the zone has sent none in this period. In the total,
+    /// the counts and the jitter are those of all zones, and the round trips are those of the zone
+    /// with the highest median.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub packets: Vec<Packets>,
 }
 
 impl Series {

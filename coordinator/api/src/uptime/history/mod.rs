@@ -162,9 +162,7 @@ async fn read(
                     continue;
                 }
                 reading.uptime.add(target, piece, &pools);
-                if let Piece::Runs(zone, cells) = piece {
-                    reading.sums.add(steps, pools.get(zone).map_or(zone, String::as_str), cells);
-                }
+                reading.sums.add(steps, piece, &pools);
             }
         });
         let finish = |reading: Reading| {

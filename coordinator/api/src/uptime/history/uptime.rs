@@ -136,6 +136,7 @@ impl Uptime {
                     }
                 }
             }
+            Piece::Packets(..) => {}
             Piece::Times(times) => {
                 self.total.add_times(self.steps, &times.total);
                 for cell in &times.maintenance {

@@ -15,5 +15,5 @@ mod times;
 pub use results::on_extra_run;
 pub(super) use results::{on_slots, take_back};
 pub(super) use settle::{read_open, take_settled};
-pub(super) use times::is_lane;
 pub use times::{DownSpan, TimeCell, Times};
+pub(super) use times::{LANE, is_lane};

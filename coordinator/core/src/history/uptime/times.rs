@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 
 use crate::history::coding::{BitReader, BitWriter, pairs, put_field};
 
-const LANE: u8 = 0xff;
+/// The first byte of the name of a lane. `../packets/` has the lanes whose second byte is `k`.
+pub(crate) const LANE: u8 = 0xff;
 const TOTAL: u8 = b't';
 const ZONE: u8 = b'z';
 const OUTAGES: u8 = b'o';
