@@ -33,6 +33,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .boxed(".probity.v1.VoterRecord.extra_results")
         .boxed(".probity.v1.CheckRecord.late_runs")
         .boxed(".probity.v1.CheckRecord.zones")
+        .boxed(".probity.v1.CheckZones.link")
+        .boxed(".probity.v1.AlertEvidence.links")
         .boxed(".probity.v1.CheckRecord.closed")
         .boxed(".probity.v1.EpisodeRecord.closed")
         .boxed(".probity.v1.RetiredCheckRecord.closed")

@@ -28,6 +28,7 @@ mod json_text;
 pub mod key;
 pub mod last_release;
 pub mod lower;
+pub mod mesh;
 pub mod names;
 pub mod packets;
 pub mod percent;

@@ -102,3 +102,39 @@ fn zone_that_cannot_be_invited_gets_a_warning() {
 
     assert!(warnings.iter().any(|one| one.message.contains("New York")), "{warnings:?}");
 }
+
+fn mesh_with(keys: &str) -> String {
+    format!(
+        "apiVersion: probity/v1\nkind: Probe\nmetadata: {{name: a}}\n\
+         spec: {{targets: {{probers: {{matchLabels: {{net: wan}}}}}}, {keys}}}\n"
+    )
+}
+
+#[test]
+fn mesh_runs_each_link_on_the_selected_probers_of_its_first_zone() {
+    let probe = probe_in(&mesh_with("icmp: {count: 20}"));
+    let link = probity_proto::v1::MeshLink { from: "ams".into(), to: "lon".into() };
+
+    let target = link.into_target("192.0.2.1".into());
+    let placed = probity_proto::lower::placement(probe.placement.as_ref().unwrap(), &target);
+    let check = probity_proto::lower::check_spec(&probe, &target).unwrap();
+
+    assert!(probity_proto::mesh::is_mesh(&probe));
+    let placed = placed.unwrap();
+    assert_eq!(placed.zones, ["ams"]);
+    assert_eq!(placed.selector.unwrap().match_labels["net"], "wan");
+    assert_eq!(probity_proto::lower::describe(&check.kind.unwrap()).1, "192.0.2.1");
+}
+
+#[test]
+fn mesh_rejects_other_kinds_and_placements() {
+    for (keys, message) in [
+        ("tcp: {}", "can only ping"),
+        ("icmp: {}, invert: true", "cannot be inverted"),
+        ("icmp: {}, placement: {zones: all}", "runs in its own zone"),
+    ] {
+        let file = SourceFile { name: String::new(), text: mesh_with(keys) };
+        let problems = parse(&[file], "default").problems;
+        assert!(problems.iter().any(|p| p.message.contains(message)), "{keys}: {problems:?}");
+    }
+}

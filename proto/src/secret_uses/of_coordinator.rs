@@ -208,7 +208,9 @@ impl SecretUses {
             Some(Source::Kubernetes(api)) => {
                 SecretUses::of_inventory([&*api.token_secret_ref], &api.api_server, &api.ca_pem)
             }
-            Some(Source::File(_) | Source::DnsSrv(_)) | None => SecretUses::default(),
+            Some(Source::File(_) | Source::DnsSrv(_) | Source::Mesh(_)) | None => {
+                SecretUses::default()
+            }
         }
     }
 

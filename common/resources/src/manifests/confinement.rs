@@ -78,7 +78,8 @@ fn of_probe(probe: &ProbeSpec, namespace: &str) -> Vec<Violation> {
             let message = "the files belong to all namespaces".to_owned();
             found.push(("spec.targets.fileSD".to_owned(), message));
         }
-        Some(Source::Kubernetes(_) | Source::Http(_) | Source::DnsSrv(_)) | None => {}
+        Some(Source::Kubernetes(_) | Source::Http(_) | Source::DnsSrv(_) | Source::Mesh(_))
+        | None => {}
     }
     found
 }

@@ -224,6 +224,7 @@ fn abort_game_day(state: &mut State, command: &Command, op: &AbortGameDay) -> Re
 /// state's time before the command.
 fn follow_up(state: &mut State, before: i64) {
     fleet::apply_due_changes(state, before);
+    resources::mesh::update_links(state);
     rebalance::follow_runs(state);
     rebalance::continue_rebalance(state);
     lost_slots::apply_deadlines(state);

@@ -12,6 +12,7 @@ mod electorate;
 pub(crate) mod endpoint;
 pub(crate) mod failures;
 pub(crate) mod job_schedule;
+pub mod links;
 pub mod looks;
 pub(crate) mod older_documents;
 pub mod pace;
@@ -32,7 +33,7 @@ use probity_proto::probe_kind::ProbeKind;
 use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
-use probity_proto::{key, lower};
+use probity_proto::{key, lower, mesh};
 
 use crate::ranking;
 use crate::state::grants::Grants;
@@ -129,6 +130,10 @@ pub(crate) fn of_targets(
                 secret_rights::of_check(state, Grants::of(state), (resource, spec), &check_spec);
             let placement = placement_of(namespace, spec, &check_spec, target).ok()?;
             let check = CheckName { namespace, probe, target: &target.key }.to_string();
+            let mut zones = zones.clone();
+            if let Some(zones) = zones.as_mut().filter(|_| mesh::is_mesh(spec)) {
+                zones.link = Some(Box::new(MeshLink::of(target)?));
+            }
             Some(CheckRecord {
                 check,
                 namespace: namespace.to_owned(),
@@ -141,7 +146,7 @@ pub(crate) fn of_targets(
                 placement: Some(placement),
                 rule: spec.verdict,
                 extra_pace_us: spec.extra_pace_us,
-                zones: zones.clone(),
+                zones,
                 labels: target.labels.clone(),
                 ..CheckRecord::default()
             })

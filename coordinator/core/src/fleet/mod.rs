@@ -174,6 +174,7 @@ fn drop_record(state: &mut State, name: &str) {
     if let Some(old) = state.probers.remove(name) {
         state.index.remove_prober(&old);
         state.desired.forget(name);
+        state.current.are_links_due = true;
         // A silent zone has left its votes in checks that it no longer runs.
         if state.follows(Rule::Zones) && is_zone_silent(state, &old) {
             rebalance::place_all(state);
@@ -263,6 +264,7 @@ fn next_change_after(state: &State, after: i64) -> Option<i64> {
 /// Applies a change of the fleet: probers that joined or left, and the results of their
 /// self-checks. Then places the affected checks, once for the whole change.
 pub(crate) fn change(state: &mut State, op: &FleetChange) {
+    state.current.are_links_due = true;
     // A prober that leaves affects its own checks only.
     let mut moved = BTreeSet::new();
     for name in &op.left {

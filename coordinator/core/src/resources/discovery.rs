@@ -80,7 +80,7 @@ fn targets_max(spec: &ProbeSpec) -> usize {
 }
 
 /// Returns the probe's resource and spec if the probe has a discovery.
-fn with_discovery<'a>(
+pub(super) fn with_discovery<'a>(
     state: &'a State,
     namespace: &str,
     probe: &str,
@@ -255,7 +255,12 @@ pub(crate) fn accept(
 
 /// Makes `targets` the accepted set. If another list of targets was waiting for approval, discards
 /// that list.
-fn take(state: &mut State, mut record: DiscoveryRecord, targets: Vec<Target>, source: String) {
+pub(super) fn take(
+    state: &mut State,
+    mut record: DiscoveryRecord,
+    targets: Vec<Target>,
+    source: String,
+) {
     record.held.clear();
     record.held_source.clear();
     record.added_while_held = 0;
@@ -308,7 +313,7 @@ fn replace_targets(
 }
 
 /// The value for [`DiscoveryRecord::source`] of a result that arrives now.
-fn present_source(state: &State, namespace: &str, probe: &str) -> String {
+pub(super) fn present_source(state: &State, namespace: &str, probe: &str) -> String {
     let spec = with_discovery(state, namespace, probe).map(|(_, spec)| spec);
     match spec.and_then(|spec| spec.discovery.as_deref()) {
         Some(discovery) if state.follows(Rule::Grants) => source_digest(discovery),

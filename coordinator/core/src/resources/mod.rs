@@ -9,6 +9,7 @@ pub(crate) mod check_sync;
 mod difference;
 pub mod discovery;
 pub mod grants;
+pub mod mesh;
 mod moved_windows;
 pub(crate) mod objective_sync;
 mod past_windows;
@@ -82,6 +83,7 @@ pub(crate) fn apply(
         if probes.is_empty() { placement::Fleet::default() } else { placement::Fleet::of(state) };
     for (namespace, probe) in &probes {
         discovery::follow_resource(state, namespace, probe);
+        mesh::follow_resource(state, namespace, probe);
         check_sync::sync(state, &fleet, namespace, probe);
     }
     pauses::on_resources_changed(state, &changes);

@@ -25,6 +25,8 @@ pub(crate) struct CurrentCommand {
     pub(crate) recurred_rows: Vec<Key>,
     /// The new names of the checks whose probe this command has renamed.
     pub(crate) renamed: BTreeSet<String>,
+    /// Whether a prober or a mesh has changed, so that the links must be listed again.
+    pub(crate) are_links_due: bool,
     /// The checks whose runs have shown that they may need other probers.
     pub(crate) misplaced: BTreeSet<String>,
     /// The checks and the times of the streaks of bad runs that ended during this command.

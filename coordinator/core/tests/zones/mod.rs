@@ -4,6 +4,7 @@ mod alerts;
 mod game_days;
 mod growth;
 mod losses;
+mod mesh;
 mod periods;
 mod placement;
 mod places;

@@ -66,6 +66,7 @@ async fn query_source(
         Source::Kubernetes(kubernetes) => kubernetes::query(sources, kubernetes, spec).await,
         #[cfg(not(feature = "kubernetes"))]
         Source::Kubernetes(_) => Err(NO_KUBERNETES.into()),
+        Source::Mesh(_) => Err("the links of a mesh exist only in a cluster".into()),
     }
 }
 
@@ -195,10 +196,11 @@ fn due_in_turn(
     turns.into_iter().map(|(_, p)| p).collect()
 }
 
-/// Adds a job for the resource if it is a probe whose targets are discovered.
+/// Adds a job for the resource if it is a probe whose targets the leader discovers.
 fn add_job(jobs: &mut Vec<Job>, _: &State, _: &Live<'_>, r: &Resource) {
     if let Some(Spec::Probe(spec)) = &r.spec
         && spec.discovery.is_some()
+        && !probity_proto::mesh::is_mesh(spec)
     {
         jobs.push(Job {
             namespace: r.namespace.clone(),

@@ -9,7 +9,7 @@ use probity_proto::v1::*;
 use probity_proto::{lower, names};
 
 use super::net::{SERVERS_MAX, is_plain, resolver_server};
-use super::tls;
+use super::{placement, tls};
 use crate::credentials::{auth, secret};
 use crate::define::*;
 use crate::inventory::{TARGETS_MAX, is_label_name};
@@ -18,7 +18,7 @@ use crate::urls::{http_url, service_url};
 /// Limit for the names, files, namespaces or labels in one list.
 const LIST_MAX: usize = 100;
 
-const SOURCES: [&str; 5] = ["static", "httpSD", "fileSD", "dnsSRV", "kubernetes"];
+const SOURCES: [&str; 6] = ["static", "httpSD", "fileSD", "dnsSRV", "kubernetes", "probers"];
 
 /// A source of targets, and the microseconds between two reads of it.
 type Refreshed = (Source, u64);
@@ -37,6 +37,9 @@ fields! {
         dns_srv as "dnsSRV": Option<Refreshed> = object(dns_srv),
         /// Discovers targets in Kubernetes. Needs a build with the cargo feature kubernetes.
         kubernetes: Option<Refreshed> = object(kubernetes),
+        /// Makes the probe a mesh of the selected probers; {} selects all. Each of their zones
+        /// pings each other zone, and each such link is a target with a key such as ams-to-lon.
+        probers: Option<Selector> = placement::selector(),
         /// Template of the key that identifies a discovered target. It may contain labels that
         /// begin with __.
         key: String = string(key_template, "$(target.labels.store)").or("$(target.address)"),
@@ -52,16 +55,26 @@ fields! {
         Rule::at_most_one("sources of targets", &SOURCES),
         Rule::excludes("static", &["key", "labels", "max"])
             .hint("key, labels and max are for discovered targets"),
+        Rule::excludes("probers", &["key", "labels", "max"])
+            .hint("a link has a fixed key, and the labels from and to"),
     ]
 }
 
-/// The field `targets`. A list is short for `{static: LIST}`.
-pub(super) fn list_or_source() -> Type<(Vec<Target>, Option<Discovery>)> {
-    either(fixed(1).map(|all| (all, None)), object(targets))
+/// The value of the field `targets`.
+#[derive(Default)]
+pub(super) struct Targets {
+    pub(super) fixed: Vec<Target>,
+    pub(super) discovery: Option<Discovery>,
+    /// The members of a mesh.
+    pub(super) probers: Option<Selector>,
 }
 
-/// Returns the fixed targets, and the source of the discovered ones.
-fn targets(f: TargetsFields, _: &mut ValidationErrors) -> (Vec<Target>, Option<Discovery>) {
+/// The field `targets`. A list is short for `{static: LIST}`.
+pub(super) fn list_or_source() -> Type<Targets> {
+    either(fixed(1).map(|fixed| Targets { fixed, ..Targets::default() }), object(targets))
+}
+
+fn targets(f: TargetsFields, _: &mut ValidationErrors) -> Targets {
     let source = f.http_sd.or(f.file_sd).or(f.dns_srv).or(f.kubernetes);
     let discovery = source.map(|(source, refresh_us)| Discovery {
         source: Some(source),
@@ -71,7 +84,7 @@ fn targets(f: TargetsFields, _: &mut ValidationErrors) -> (Vec<Target>, Option<D
         labels: f.labels.unwrap_or_default(),
         max: f.max,
     });
-    (f.r#static, discovery)
+    Targets { fixed: f.r#static, discovery, probers: f.probers }
 }
 
 fn key_template(text: &str) -> Result<String, String> {

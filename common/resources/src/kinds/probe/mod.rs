@@ -14,6 +14,7 @@ mod grpc;
 mod http;
 pub(crate) mod http_request;
 mod icmp;
+mod mesh;
 mod net;
 mod placement;
 mod push;
@@ -81,7 +82,7 @@ fields! {
         target: Option<String> = text_like("https://example.com/"),
         /// Several targets, instead of target: a list, or a source of service discovery. Each
         /// target is a separate check.
-        targets: Option<(Vec<Target>, Option<Discovery>)> = discovery::list_or_source(),
+        targets: Option<discovery::Targets> = discovery::list_or_source(),
         /// Time between two runs on one prober. The default of a journey is 5m.
         interval: u64 = duration_in("100ms", "1d").or(DEFAULT_INTERVAL),
         /// Time limit for a run, including its retries; a longer run is bad. The timeout cannot
@@ -291,7 +292,8 @@ fn probe(mut f: ProbeFields, errors: &mut ValidationErrors) -> Option<ProbeSpec>
     let timeout_us = timeout(here, f.interval, f.timeout, f.attempt_timeout, errors);
     // A probe without a target, such as one with a full `http.url`, still has one check.
     let one = || vec![Target { address: f.target.unwrap_or_default(), ..Target::default() }];
-    let (targets, discovery) = f.targets.unwrap_or_else(|| (one(), None));
+    let discovery::Targets { fixed: targets, discovery, probers } =
+        f.targets.unwrap_or_else(|| discovery::Targets { fixed: one(), ..Default::default() });
     let mut spec = ProbeSpec {
         interval_us: f.interval,
         timeout_us,
@@ -314,6 +316,9 @@ fn probe(mut f: ProbeFields, errors: &mut ValidationErrors) -> Option<ProbeSpec>
         secrets: Vec::new(),
         fills_expectations: false,
     };
+    if let Some(probers) = probers {
+        mesh::complete(&mut spec, probers, here, errors);
+    }
     http::enable_run_id(&mut spec, &here.at(), errors);
     target_references::enable(&mut spec, here.at().node);
     spec.secrets = secrets::names(&spec, &here.at(), errors);

@@ -17,8 +17,7 @@ const ZONE_BYTES_MAX: usize = 1_024;
 fields! {
     pub(super) struct PlacementFields {
         /// Selects the suitable probers. Without it, all probers are suitable.
-        selector: Option<Selector> =
-            object(|f: SelectorFields, _| Selector { match_labels: f.match_labels }),
+        selector: Option<Selector> = selector(),
         /// The zones that run the probe: their names, or all. The probe runs on one prober in each
         /// zone, and on additional hosts until it has three probers. A listed zone counts for the
         /// verdict even if the probe has never succeeded there.
@@ -37,6 +36,10 @@ fields! {
         match_labels: BTreeMap<String, String> = text_map(),
         _match_expressions: () = unsupported(),
     }
+}
+
+pub(super) fn selector() -> Type<Selector> {
+    object(|f: SelectorFields, _| Selector { match_labels: f.match_labels })
 }
 
 /// Whether all probers run the probe, and otherwise how many.

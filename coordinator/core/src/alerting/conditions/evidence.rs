@@ -21,7 +21,9 @@ use crate::alerting::alerts::failure;
 use crate::alerting::alerts::regional;
 use crate::alerting::conditions::context;
 use crate::alerting::conditions::probe_alerts::evidence::{count_slow, runs_of};
-use crate::alerting::conditions::probe_alerts::{certificates, down_zones, returning, warnings};
+use crate::alerting::conditions::probe_alerts::{
+    certificates, down_zones, mesh, returning, warnings,
+};
 use crate::alerting::outages::{alert_counts, subjects};
 use crate::checks::details;
 use crate::checks::looks;
@@ -107,6 +109,7 @@ pub(crate) fn of_probe_alert(
     };
     let mut found = gather(state, alert, problem, outage);
     found.evidence.is_regional = is_regional;
+    found.evidence.links = mesh::find_group(state, check, condition).map(Box::new);
     found
 }
 
@@ -142,6 +145,7 @@ fn gather(state: &State, alert: &AlertRecord, problem: Problem, outage: Option<B
         problem: Some(problem),
         observed: None,
         is_regional: false,
+        links: None,
         context: Some(context::around(state, alert, start_us)),
     };
     measure(state, &alert.namespace, alert, outage.as_ref(), &mut evidence);

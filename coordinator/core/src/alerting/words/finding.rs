@@ -1,15 +1,20 @@
 //! Says in one line what the second looks of all probers have found.
 
 use probity_proto::finding::list;
-use probity_proto::v1::{AlertEvidence, Observed};
+use probity_proto::v1::{AlertEvidence, EpisodeRecord, Observed};
 
-use super::zones;
+use super::{links, zones};
 use crate::alerting::conditions::findings;
 use crate::checks::zones::record;
 use crate::state::State;
 
+/// The finding of an episode whose runs fail now.
+pub(super) fn of(state: &State, episode: &EpisodeRecord, observed: &Observed) -> Option<String> {
+    links::complete_finding(state, episode, sentence(state, observed))
+}
+
 /// The finding of most probers, with how many have it, and the zones from which the target works.
-pub(super) fn sentence(state: &State, observed: &Observed) -> Option<String> {
+fn sentence(state: &State, observed: &Observed) -> Option<String> {
     let (look, probers) = findings::common(&observed.looks)?;
     let mut text = look.sentence()?;
     // The other failing zones can have another cause.

@@ -15,6 +15,7 @@ mod fact;
 mod failing;
 mod finding;
 mod group;
+mod links;
 mod mark;
 mod overload;
 mod parts;
@@ -232,7 +233,7 @@ fn from_evidence(
     if !is_outdated {
         facts.push(FactKind::Output.with(problem::output(evidence)));
     }
-    let finding = observed.filter(|_| is_present).and_then(|o| finding::sentence(state, o));
+    let finding = observed.filter(|_| is_present).and_then(|o| finding::of(state, episode, o));
     facts.extend(finding.clone().map(|text| FactKind::Finding.with(text)));
     let headline = if is_present { parts.present.clone() } else { parts.in_the_past() };
     let elsewhere = if is_present { parts.elsewhere.clone() } else { String::new() };

@@ -12,7 +12,7 @@ use probity_proto::v1::*;
 
 use super::failing::is_failing;
 use super::parts::{Parts, reasons};
-use super::{clock, copies, doubt, down, overload, warning, zones};
+use super::{clock, copies, doubt, down, links, overload, warning, zones};
 use crate::alerting::alerts::catalog::ALL_RECEIVERS;
 use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::built_in::blind::lacks_network;
@@ -32,6 +32,9 @@ pub fn subject(episode: &EpisodeRecord) -> String {
         && crate::slo::split_group(&episode.slo).is_some()
     {
         return burn.service.clone();
+    }
+    if let Some(group) = links::group_of(episode) {
+        return links::subject(group);
     }
     let service = episode.labels.get("service").filter(|service| !service.is_empty());
     let shown = episode.annotations.get(DISPLAY_NAME).map(String::as_str);

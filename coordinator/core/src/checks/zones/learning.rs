@@ -105,7 +105,11 @@ fn of_zone(
     span: &SlotSpan<'_>,
 ) -> Option<ZoneRecord> {
     if span.reason != Reason::Good {
-        if known.obstacle() == span.reason || record::counts(check, &known.name) {
+        let is_unproven_link = record::link(check).is_some()
+            && known.worked_at_us == 0
+            && span.reason.class() == Class::Bad;
+        let counts = record::counts(check, &known.name) && !is_unproven_link;
+        if known.obstacle() == span.reason || counts {
             return None;
         }
         return Some(ZoneRecord { obstacle: span.reason as i32, ..known.clone() });

@@ -125,8 +125,23 @@ pub(crate) fn has_worked(check: &CheckRecord) -> bool {
     all(check).iter().any(|zone| zone.worked_at_us != 0)
 }
 
+/// The link that a check watches, if the check belongs to a mesh.
+pub fn link(check: &CheckRecord) -> Option<&MeshLink> {
+    check.zones.as_ref()?.link.as_deref()
+}
+
+/// Whether a check is a link whose runs have all failed.
+pub fn is_unreached_link(check: &CheckRecord) -> bool {
+    link(check).is_some()
+        && !has_worked(check)
+        && all(check).iter().any(|zone| zone.obstacle() != Reason::Good)
+}
+
 /// Whether the runs of a zone vote, and cost budget.
 pub(crate) fn counts(check: &CheckRecord, zone: &str) -> bool {
+    if link(check).is_some() {
+        return !is_unreached_link(check);
+    }
     find(check, zone).is_some_and(|zone| zone.worked_at_us != 0)
         || is_chosen(check)
         || !has_worked(check)

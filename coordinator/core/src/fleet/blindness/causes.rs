@@ -9,7 +9,7 @@ use probity_proto::zone;
 use crate::checks::details;
 use crate::checks::recency::{self, RECENT_MIN_US};
 use crate::checks::zones::record;
-use crate::checks::{self, assign, prober_state, verdict};
+use crate::checks::{self, assign, links, prober_state, verdict};
 use crate::fleet::placement;
 use crate::state::State;
 use crate::{maintenance, pair_key, pair_prefix};
@@ -18,6 +18,9 @@ const ERROR_BYTES_MAX: usize = 256;
 
 /// Returns the record of a check that is blind now.
 pub(super) fn find(state: &State, check: &CheckRecord) -> Option<BlindCheckRecord> {
+    if links::has_never_worked(check) {
+        return None;
+    }
     let now = recency::now(state);
     let open = assign::of_check(state, &check.check).filter(|a| a.until_us == 0);
     let result_us = open.map(|a| a.result_us).fold(check.awaited_from_us, i64::max);

@@ -17,7 +17,7 @@ use probity_proto::v1::*;
 use crate::alerting::built_in::{blind, past_tickets, zone_notices};
 use crate::checks::recency;
 use crate::checks::zones::record::weight;
-use crate::checks::{assign, verdict, votes};
+use crate::checks::{assign, links, verdict, votes};
 use crate::maintenance;
 use crate::state::State;
 
@@ -39,7 +39,7 @@ pub fn paged(state: &State) -> impl Iterator<Item = &BlindnessRecord> {
     let undelivered = blind::undelivered(state);
     let stops = |blind: &&BlindCheckRecord| {
         let is_due = (1..=recency::now(state)).contains(&blind.tell_at_us);
-        is_due && blind.cause() == BlindCause::NoProber
+        is_due && blind.cause() == BlindCause::NoProber && !links::lacks_only_own_zone(state, blind)
             || blind.alerts.iter().any(|key| undelivered.contains(key.as_str()))
     };
     let checks = state.blind_checks.iter().filter(stops).filter_map(|b| state.checks.get(&b.check));

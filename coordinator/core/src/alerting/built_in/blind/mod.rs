@@ -18,7 +18,7 @@ use probity_proto::{key, severity};
 
 use crate::alerting::AlertSource;
 use crate::alerting::alerts::{decisions, episodes, observations};
-use crate::checks::recency;
+use crate::checks::{links, recency};
 use crate::state::State;
 use crate::table::{Key, Record, pair_prefix, path_key};
 use audiences::Audience;
@@ -38,6 +38,9 @@ const LABEL_SETS_MAX: usize = 50;
 pub(crate) fn tell(state: &mut State, check: &str, round_us: i64, probes: &mut NewProbes) {
     let Some(known) = state.blind_checks.get(check).filter(|b| is_due(state, b)) else { return };
     let Some(record) = state.checks.get(check) else { return };
+    if links::lacks_only_own_zone(state, known) {
+        return;
+    }
     let found = audiences::find(state, record, known, probes);
     let mut blind = known.clone();
     tell_audiences(state, found, &mut blind, round_us);

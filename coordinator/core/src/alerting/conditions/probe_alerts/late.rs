@@ -17,6 +17,7 @@ use crate::alerting::alerts::definitions::{probe_labels, rules_of};
 use crate::alerting::alerts::{episodes, observations};
 use crate::alerting::conditions::{evidence, firing, past_outages};
 use crate::checks::failures::{self, Failure};
+use crate::checks::links;
 use crate::slo;
 use crate::state::State;
 use crate::table::path_key;
@@ -33,6 +34,10 @@ pub(crate) fn record_outages(state: &mut State) {
                 && record.verdict() == Verdict::Up
             {
                 record.verdict_since_us = record.verdict_since_us.max(good_us);
+            }
+            // A link has had no alert if another one has reported its failure (`mesh.rs`).
+            if state.checks.get(&check).and_then(links::of).is_some() {
+                continue;
             }
             for rule in rules_of(state, &check).to_vec() {
                 record(state, &check, &rule, &failure);

@@ -13,6 +13,7 @@ pub(crate) mod certificates;
 pub(crate) mod down_zones;
 pub(crate) mod evidence;
 pub(crate) mod late;
+pub(crate) mod mesh;
 mod pending;
 pub(crate) mod returning;
 mod rules;

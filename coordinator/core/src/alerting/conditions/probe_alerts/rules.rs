@@ -16,7 +16,7 @@ use probity_proto::v1::*;
 use super::evidence::{self, Evidence, Subject};
 use super::returning::{self, Awaited};
 use super::slow_zones::SlowZones;
-use super::{certificates, down_zones, pending, warnings};
+use super::{certificates, down_zones, mesh, pending, warnings};
 use crate::Record;
 use crate::alerting::alerts::definitions::{probe_labels, rules_of};
 use crate::alerting::alerts::regional;
@@ -57,8 +57,12 @@ pub(super) fn evaluate_check(state: &mut State, check: &str) -> i64 {
 
 fn evaluate_rule(state: &mut State, subject: &Subject<'_>, rule: &ProbeAlert) -> i64 {
     let Some(condition) = &rule.condition else { return NEVER };
+    if let Some(again_at) = mesh::awaits_group(state, subject.check, rule) {
+        return again_at;
+    }
     let key = subject.key(&rule.name);
     let evidence = weigh(state, subject, condition, state.alerts.get(&key));
+    let evidence = mesh::unless_reported(state, subject.check, rule, evidence);
     let again_at = follow_evidence(state, subject, rule, evidence);
     let name = regional::name(&rule.name);
     if state.alerts.get(&key).is_some_and(|alert| alert.state() == AlertState::Firing) {
