@@ -4,6 +4,7 @@
 pub(crate) mod grpc_codes;
 pub(crate) mod proxy;
 pub(crate) mod receive_queue;
+mod segment;
 pub(crate) mod tls;
 
 use std::io;
@@ -137,7 +138,9 @@ impl Attempt<'_> {
         port: u16,
     ) -> Result<TcpStream, Failure> {
         let net = self.net;
-        self.race(addresses, port, |address| tcp(net, address)).await
+        let stream = self.race(addresses, port, |address| tcp(net, address)).await?;
+        self.trail.tcp_packet_bytes = segment::packet_bytes(&stream);
+        Ok(stream)
     }
 
     /// Opens a connection to the address that answers first. The next address is tried when the one
@@ -149,6 +152,7 @@ impl Attempt<'_> {
         open: impl Fn(SocketAddr) -> F,
     ) -> Result<T, Failure> {
         self.phases.begin("connect");
+        self.trail.tcp_packet_bytes = None;
         let port = self.detour.map_or(port, Detour::port);
         if let [only] = *addresses {
             // Usually there is only one address, so no race is needed.

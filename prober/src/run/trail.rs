@@ -16,6 +16,8 @@ pub struct Trail {
     pub(crate) is_v6_half: bool,
     /// Whether the run has connected to a later address, because the first one failed.
     pub(crate) fell_back: bool,
+    /// The size of a full packet on the last connection, if the run has opened that with TCP.
+    pub(crate) tcp_packet_bytes: Option<u32>,
     /// The status of the last response, or 0.
     pub(crate) http_status: u16,
     /// Whether that response had `Retry-After`.

@@ -236,6 +236,9 @@ impl Case<'_> {
 
     fn of_sizes(&self) -> Option<LookFinding> {
         let (peer, packet_bytes) = (peer_of(self.run)?, self.evidence.largest_packet_bytes?);
+        if self.run.trail.tcp_packet_bytes.is_some_and(|own| own <= packet_bytes) {
+            return None;
+        }
         let found = self.found(Cause::PacketsTooLarge, texts([peer.ip()]));
         let is_ping = peer.port() == 0;
         (is_ping || packet_bytes >= TUNNEL_BYTES_MIN)

@@ -101,6 +101,8 @@ pub(super) fn of(spec: &CheckSpec, kind: &Kind, run: &RunResult, pace: Pace) -> 
         return Plan { repeats, is_behind_proxy: true, ..Plan::default() };
     }
     let is_tcp = kind.description().port_protocol() == Some(PortProtocol::Tcp);
+    // Pings can only explain a TCP connection whose own packets are known to be larger.
+    let knows_size = !is_tcp || run.trail.tcp_packet_bytes.is_some();
     let addresses = match repeats {
         _ if addresses_of(run).is_empty() => None,
         true => Some(LookStep::Address),
@@ -114,7 +116,7 @@ pub(super) fn of(spec: &CheckSpec, kind: &Kind, run: &RunResult, pace: Pace) -> 
         addresses,
         question: is_bad.then(|| question(spec, kind, run)).flatten(),
         path: peer_of(run).filter(|_| is_silent(run.reason)),
-        sizes: peer_of(run).zip(ping_for_sizes(kind, run.reason)),
+        sizes: peer_of(run).filter(|_| knows_size).zip(ping_for_sizes(kind, run.reason)),
         is_behind_proxy: false,
     }
 }

@@ -75,9 +75,13 @@ fn only_a_silent_limit_explains_a_request_that_hangs() {
         // The router reports its MTU of 1,300.
         let with_errors = finding_of(&spec).await;
         make_black_hole(&way);
+        // The far host now asks for segments that fit, as a router does by clamping the MSS.
+        let clamped = finding_of(&spec).await;
+        way.on_far_host("ip route replace default via 10.99.2.1 advmss 1260");
         let without = finding_of(&spec).await;
 
         assert!(with_errors.starts_with("The connection opens in"), "{with_errors}");
+        assert!(clamped.starts_with("The connection opens in"), "{clamped}");
         assert!(without.starts_with("Packets of more than 1204 bytes"), "{without}");
     });
 }

@@ -144,6 +144,7 @@ impl Exchange<'_> {
         };
         if let Some(kept) = kept.filter(is_valid).filter(has_fresh_client) {
             attempt.peer.clone_from(&kept.peer);
+            attempt.trail.tcp_packet_bytes = None;
             attempt.needs.last = Need::AnyOf(kept.peer.parse().into_iter().collect());
             attempt.own_work.include(&kept.opened.work);
             attempt.oddities.extend(&kept.opened.oddities);
