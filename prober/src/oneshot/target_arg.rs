@@ -280,6 +280,12 @@ mod tests {
                 "udp.sendHex: \"0\" is not hexadecimal \
                  (expected pairs of 0-9, a-f, for example 00ff)",
             ),
+            (
+                "tcp",
+                "h:1?expectHex=0x0a",
+                "tcp.expectHex: \"0x0a\" is not hexadecimal \
+                 (expected pairs of 0-9, a-f, for example 00ff)",
+            ),
             ("ping", "?count=1", r#""ping://?count=1" has no target"#),
         ] {
             assert_eq!(

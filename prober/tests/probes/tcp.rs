@@ -61,6 +61,23 @@ fn spec(server: SocketAddr, ca: &str, tcp: &str) -> String {
 }
 
 #[tokio::test]
+async fn bytes_are_sent_and_expected_as_hexadecimal_digits() {
+    const BIND: [Action; 2] = [Action::Expect(b"\x30\x80\x00"), Action::Send(b"\x61\x0a\xff\x2e")];
+    let server = serve(|mut stream: TcpStream, _| async move {
+        run_actions(&mut stream, &BIND).await;
+    })
+    .await;
+    for (options, reason) in [
+        ("\ntcp: {sendHex: 30 80 00, expectHex: 0A ff}", Reason::Good),
+        ("\ntcp: {sendHex: 30 80 00, expectHex: 2e ff}", Reason::ExpectMismatch),
+        ("\ntcp: {dialogue: [{sendHex: 30 80 00}, {expectHex: ff2e}]}", Reason::Good),
+        ("?sendHex=308000&expectHex=610aff", Reason::Good),
+    ] {
+        assert_reason(&probe(&format!("target: tcp://{server}{options}")).await, reason);
+    }
+}
+
+#[tokio::test]
 async fn starttls_works_with_every_protocol() {
     use Action::{Expect, Send};
     const LDAP: &[u8] = b"\x30\x1d\x02\x01\x01\x77\x18\x80\x161.3.6.1.4.1.1466.20037";

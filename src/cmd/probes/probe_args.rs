@@ -40,11 +40,12 @@ Write a space as %20, and a list as [a,b]. Options are shown with defaults or po
   ping   count=1 packetInterval=200ms payloadSize=56 dontFragment ttl=64 tos=0 dscp=ef maxLoss=0%
          maxRtt.min maxRtt.mean maxRtt.p95 maxRtt.max maxJitter noDuplicates noReordering trace
   trace  protocol=icmp|udp|tcp port=443 maxHops=30 queries=3 wait=1s
+  tcp    send sendHex expect expectHex
   udp    send sendHex expect
   grpc   expect.status=[SERVING]
   ws     send expect subprotocols=[...] maxMessageBytes=1MiB
 Their meaning: run `probity explain probe.spec.KIND`.
-KIND is dns, icmp (for ping), icmp.trace, udp, grpc or websocket.
+KIND is dns, icmp (for ping), icmp.trace, tcp, udp, grpc or websocket.
 
 Examples:
   probity probe https://example.com

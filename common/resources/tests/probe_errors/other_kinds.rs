@@ -46,8 +46,8 @@ fn tls_and_tcp() {
     );
     tcp(
         "dialogue: [{send: y, expect: z}]",
-        "2:18: spec.tcp.dialogue[0]: expected exactly one step (one of send, expect, startTls: \
-         true)",
+        "2:18: spec.tcp.dialogue[0]: expected exactly one step (one of send, sendHex, expect, \
+         expectHex, startTls: true)",
     );
     tcp(
         "dialogue: [{send: $(captures.y)}]",
@@ -200,4 +200,27 @@ fn udp_grpc_and_websockets() {
         &["3:7: spec.grpc: several kinds of probe are given (keep one of http, tcp, dns, icmp, \
              tls, udp, grpc, websocket, push, command, browser, domain)"],
     );
+}
+
+#[test]
+fn bytes_of_a_tcp_probe_are_checked() {
+    for (fields, message) in [
+        (
+            "sendHex: 3g",
+            "2:16: spec.tcp.sendHex: \"3g\" is not hexadecimal (expected pairs of 0-9, a-f, for \
+             example 00ff)",
+        ),
+        ("expectHex: ' '", "2:18: spec.tcp.expectHex: has 0 bytes (expected 1 to 1024)"),
+        (
+            "expect: a, expectHex: ff",
+            "2:29: spec.tcp.expectHex: both expect and expectHex are given (keep one)",
+        ),
+        (
+            "dialogue: [{expectHex: ff}, {expectHex: fe}]",
+            "2:30: spec.tcp.dialogue[0].expectHex: the next step expects more of the same \
+             response (expect all bytes in one step)",
+        ),
+    ] {
+        check_kind("tcp", fields, &[message]);
+    }
 }

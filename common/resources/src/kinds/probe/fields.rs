@@ -13,6 +13,8 @@ use crate::secret_name::secret_ref;
 pub(super) const STEPS_MAX: usize = 100;
 /// The largest payload of a datagram over IPv4.
 const DATAGRAM_BYTES_MAX: usize = 65_507;
+/// Limit for expected bytes, so that their pattern stays far below the limit of its memory.
+const EXPECTED_BYTES_MAX: usize = 1_024;
 
 /// A text that is by default the address of the probe's target.
 pub(super) fn target_or(example: &'static str) -> Type<String> {
@@ -68,6 +70,19 @@ pub(super) fn text_bytes() -> Type<Vec<u8>> {
 /// Bytes as hexadecimal digits.
 pub(super) fn hex_bytes() -> Type<Vec<u8>> {
     parsed(|text| unhex(text).and_then(sized), "00ff")
+}
+
+/// Bytes as hexadecimal digits, converted to the regular expression that finds them.
+pub(super) fn hex_pattern() -> Type<String> {
+    let convert = |text: &str| {
+        let bytes = unhex(text)?;
+        if !(1..=EXPECTED_BYTES_MAX).contains(&bytes.len()) {
+            return Err(format!("has {} bytes (expected 1 to {EXPECTED_BYTES_MAX})", bytes.len()));
+        }
+        let escapes = Vec::from_iter(bytes.iter().map(|byte| format!(r"\x{byte:02x}")));
+        Ok(format!("(?-u){}", escapes.concat()))
+    };
+    parsed(convert, "00ff")
 }
 
 fn sized(bytes: Vec<u8>) -> Result<Vec<u8>, String> {

@@ -4,7 +4,9 @@ use probity_proto::v1::tcp_step::Step;
 use probity_proto::v1::*;
 
 use super::assertion::demanded;
-use super::fields::{STEPS_MAX, target_or, uncaptured_expectations, undefined_captures};
+use super::fields::{
+    STEPS_MAX, hex_bytes, hex_pattern, target_or, uncaptured_expectations, undefined_captures,
+};
 use super::tls;
 use crate::credentials::or_secret;
 use crate::define::*;
@@ -19,8 +21,13 @@ fields! {
         starttls: String = word(tls::STARTTLS),
         /// Text to send after connecting.
         send: String = or_secret(text()),
+        /// Bytes to send, as hexadecimal digits. An alternative to send.
+        send_hex: Option<Vec<u8>> = hex_bytes(),
         /// Regular expression that the received data must match.
         expect: String = demanded(pattern()),
+        /// Bytes that the received data must contain, as hexadecimal digits. An alternative to
+        /// expect.
+        expect_hex: Option<String> = hex_pattern(),
         /// Steps instead of send and expect. Later steps can use named groups of expect as
         /// $(captures.NAME).
         dialogue: Vec<StepFields> = list_of(0..=STEPS_MAX, "steps", object(as_written)),
@@ -28,8 +35,11 @@ fields! {
         lines: Vec<LineStep> = list_of(0..=STEPS_MAX, "steps", object(line)),
     }
     rules [
-        Rule::excludes("lines", &["send", "expect", "dialogue"]).counting(Counts::Filled),
-        Rule::excludes("dialogue", &["send", "expect"])
+        Rule::excludes("sendHex", &["send"]),
+        Rule::excludes("expectHex", &["expect"]),
+        Rule::excludes("lines", &["send", "sendHex", "expect", "expectHex", "dialogue"])
+            .counting(Counts::Filled),
+        Rule::excludes("dialogue", &["send", "sendHex", "expect", "expectHex"])
             .counting(Counts::Filled)
             .hint("put them into the dialogue"),
     ]
@@ -45,8 +55,8 @@ pub(super) fn tcp(f: TcpFields, errors: &mut ValidationErrors) -> TcpCheck {
     TcpCheck {
         address: f.address,
         tls: f.tls.map(Box::new),
-        send: f.send.into_bytes(),
-        expect: f.expect,
+        send: f.send_hex.unwrap_or(f.send.into_bytes()),
+        expect: f.expect_hex.unwrap_or(f.expect),
         starttls: f.starttls,
         dialogue: dialogue(f.dialogue, errors),
         lines: f.lines,
@@ -57,15 +67,26 @@ fields! {
     struct StepFields {
         /// Text to send.
         send: Option<String> = or_secret(text()),
+        /// Bytes to send, as hexadecimal digits.
+        send_hex: Option<Vec<u8>> = hex_bytes(),
         /// Regular expression that the received data must match.
         expect: Option<String> = demanded(pattern()),
+        /// Bytes that the received data must contain, as hexadecimal digits.
+        expect_hex: Option<String> = hex_pattern(),
         /// Continue with TLS.
         start_tls: bool = flag(),
     }
-    rules [Rule::one_of("step", &["send", "expect", "startTls: true"])]
+    rules [Rule::one_of("step", &["send", "sendHex", "expect", "expectHex", "startTls: true"])]
 }
 
 fn dialogue(steps: Vec<StepFields>, errors: &mut ValidationErrors) -> Vec<TcpStep> {
+    // A match also consumes the rest of its line, and binary data has no lines.
+    for (before, step) in steps.iter().zip(steps.iter().skip(1)) {
+        if before.expect_hex.is_some() && (step.expect.is_some() || step.expect_hex.is_some()) {
+            let message = "the next step expects more of the same response";
+            before.here.reject(errors, "expectHex", message, "expect all bytes in one step");
+        }
+    }
     let mut captured: Vec<String> = Vec::new();
     let lower = |f: StepFields| {
         let step = if let Some(text) = f.send {
@@ -74,6 +95,10 @@ fn dialogue(steps: Vec<StepFields>, errors: &mut ValidationErrors) -> Vec<TcpSte
         } else if let Some(pattern) = f.expect {
             uncaptured_expectations(&f.here.at(), &captured, errors);
             captured.extend_from_slice(errors.patterns.group_names(&pattern));
+            Step::Expect(pattern)
+        } else if let Some(bytes) = f.send_hex {
+            Step::Send(bytes)
+        } else if let Some(pattern) = f.expect_hex {
             Step::Expect(pattern)
         } else {
             Step::StartTls(f.start_tls)
