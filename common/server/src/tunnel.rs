@@ -1,4 +1,4 @@
-//! The web server's end of a tunnel: it passes the bytes of a WebSocket to a gRPC port.
+//! A member's end of a tunnel: it passes the bytes of a WebSocket or a gRPC call to a gRPC port.
 //!
 //! That port authenticates the client, and applies its limits and time-outs. When it closes its
 //! connection, the tunnel ends. The caller chooses the port.
@@ -14,13 +14,15 @@ use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::Response;
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
-use probity_rpc::tunnel::ByteStream;
-use tokio::io::{AsyncReadExt, AsyncWriteExt, copy, split};
+use probity_rpc::tunnel::{ByteStream, call};
+use probity_rpc::v1::TunnelBytes;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, copy, split};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::handshake::server::create_response_with_body;
+use tonic::Streaming;
 
-use crate::connections::{Connections, Owner};
+use crate::connections::{Connections, Owner, Place};
 use crate::listen::Link;
 use crate::tunnel_preface;
 use crate::web::error;
@@ -49,12 +51,9 @@ pub async fn accept(
     };
     let unavailable =
         |why: &str| error(StatusCode::SERVICE_UNAVAILABLE, "unavailable", why.to_owned());
-    // The connection to the gRPC port takes a descriptor too.
-    let place = connections.add(link.address.ip());
-    let Some(place) = place.filter(|place| place.0.make_known(Owner::Tunnel)) else {
+    let Some(place) = reserve(connections, link.address.ip()) else {
         return unavailable("too many tunnels are open");
     };
-    place.0.on_request();
     let client = claimed_client(request.headers()).unwrap_or(link.address.ip());
     let Some(port) = connect(ports).await else {
         return unavailable("this member cannot reach the gRPC port");
@@ -62,12 +61,39 @@ pub async fn accept(
     link.on_admitted(|| Owner::Tunnel);
     let upgrade = hyper::upgrade::on(request);
     tokio::spawn(async move {
-        if let Err(error) = relay(upgrade, port, client).await {
+        if let Err(error) = relay_socket(upgrade, port, client).await {
             tracing::debug!(%client, %error, "a tunnel broke");
         }
         drop(place);
     });
     response
+}
+
+/// Connects the call of an authenticated client to `port`, and returns the messages for that
+/// client. They end if the port is not reachable. Returns `None` if too many tunnels are open.
+pub fn accept_call(
+    incoming: Streaming<TunnelBytes>,
+    client: IpAddr,
+    connections: &Arc<Connections>,
+    port: String,
+) -> Option<call::Outgoing> {
+    let place = reserve(connections, client)?;
+    let (writer, outgoing) = call::pipe();
+    let stream = call::join(incoming, writer);
+    tokio::spawn(async move {
+        if let Err(error) = relay_call(stream, port, client).await {
+            tracing::debug!(%client, %error, "a tunnel broke");
+        }
+        drop(place);
+    });
+    Some(outgoing)
+}
+
+/// Counts the connection to the gRPC port, which takes a descriptor too.
+fn reserve(connections: &Arc<Connections>, client: IpAddr) -> Option<Place> {
+    let place = connections.add(client).filter(|place| place.0.make_known(Owner::Tunnel))?;
+    place.0.on_request();
+    Some(place)
 }
 
 /// The address that the nearest proxy added to `X-Forwarded-For`.
@@ -85,10 +111,24 @@ async fn connect(ports: &[String]) -> Option<TcpStream> {
     None
 }
 
-async fn relay(upgrade: OnUpgrade, mut port: TcpStream, client: IpAddr) -> io::Result<()> {
+async fn relay_socket(upgrade: OnUpgrade, mut port: TcpStream, client: IpAddr) -> io::Result<()> {
     port.write_all(tunnel_preface::of_client(client).as_bytes()).await?;
     let upgraded = TokioIo::new(upgrade.await.map_err(io::Error::other)?);
-    let (mut from_client, mut to_client) = split(ByteStream::of_server(upgraded).await);
+    relay(ByteStream::of_server(upgraded).await, port).await
+}
+
+async fn relay_call(
+    stream: impl AsyncRead + AsyncWrite,
+    port: String,
+    client: IpAddr,
+) -> io::Result<()> {
+    let mut port = timeout(CONNECT_TIMEOUT, probity_rpc::connect_tcp(&port)).await??;
+    port.write_all(tunnel_preface::of_client(client).as_bytes()).await?;
+    relay(stream, port).await
+}
+
+async fn relay(client: impl AsyncRead + AsyncWrite, mut port: TcpStream) -> io::Result<()> {
+    let (mut from_client, mut to_client) = split(client);
     let (mut from_port, mut to_port) = port.split();
     let inward = async {
         let end = copy(&mut from_client, &mut to_port).await;

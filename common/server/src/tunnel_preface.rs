@@ -1,7 +1,7 @@
 //! The line by which a gRPC port learns that a connection comes through a tunnel.
 //!
-//! The web server sends it before the client's first byte. The line only takes rights away, so it
-//! needs no proof.
+//! The member that passes it on sends this line before the client's first byte. The line only
+//! takes rights away, so it needs no proof.
 
 use std::io;
 use std::net::IpAddr;

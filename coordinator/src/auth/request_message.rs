@@ -53,7 +53,7 @@ fn bytes_max(method: &str) -> usize {
 }
 
 /// Calls in which the client sends a stream of messages.
-const STREAMING_CALLS: [&str; 2] = ["Fleet/Session", "Peer/Deliver"];
+const STREAMING_CALLS: [&str; 3] = ["Fleet/Session", "Peer/Deliver", "Tunnel/Open"];
 
 /// Wraps the body of a gRPC request that carries a single message, not a stream. Reading the body
 /// fails if the message is too large or takes too long to arrive.

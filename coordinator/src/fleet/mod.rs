@@ -7,6 +7,7 @@ mod fault_orders;
 mod hellos;
 mod member_addresses;
 mod report_queue;
+mod tunnel;
 mod turns;
 
 use std::pin::Pin;
@@ -34,6 +35,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tonic::{Request, Response, Status, Streaming};
+pub(crate) use tunnel::TunnelService;
 use turns::Turn;
 
 use crate::auth::{Admitted, invitation};

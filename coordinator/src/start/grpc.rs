@@ -9,6 +9,8 @@ use probity_rpc::v1::access_server::AccessServer;
 use probity_rpc::v1::fleet_server::FleetServer;
 use probity_rpc::v1::operator_server::OperatorServer;
 use probity_rpc::v1::peer_server::PeerServer;
+use probity_rpc::v1::tunnel_server::TunnelServer;
+use probity_server::connections::Connections;
 use probity_server::grpc;
 use probity_server::listen::Conn;
 use tokio::runtime::Handle;
@@ -16,14 +18,13 @@ use tokio::sync::mpsc;
 use tonic::service::Routes;
 
 use super::Member;
-use crate::auth::forward::Forward;
 use crate::auth::{AuthorizedServices, Authorizer};
 use crate::config::CoordinatorConfig;
-use crate::fleet::{Copies, FleetService, HelloBatcher};
+use crate::fleet::{Copies, FleetService, HelloBatcher, TunnelService};
 use crate::grpc::{AccessService, OperatorService};
 use crate::members::service::PeerService;
 
-/// Message limit for enrolment, whose requests contain only a key and a token.
+/// Message limit for enrolment, whose requests contain only a key and a token, and for tunnels.
 const SMALL_MESSAGE_BYTES_MAX: usize = 64 * 1024;
 
 impl Member {
@@ -33,7 +34,7 @@ impl Member {
         config: &CoordinatorConfig,
         operator: OperatorService,
         gate: Authorizer,
-        forward: Forward,
+        connections: &Arc<Connections>,
         incoming: mpsc::Receiver<Conn>,
     ) {
         let fleet = FleetService {
@@ -55,6 +56,12 @@ impl Member {
             endpoints: operator.notifier.endpoints.clone(),
             main_runtime: Handle::current(),
         };
+        let tunnel = TunnelService {
+            node: self.node.clone(),
+            member: config.name.clone(),
+            connections: connections.clone(),
+        };
+        let forward = operator.forward.clone();
         let access = AccessService { operator: operator.clone() };
         let fleet = FleetServer::new(fleet)
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
@@ -65,6 +72,9 @@ impl Member {
         let access = AccessServer::new(access).max_decoding_message_size(SMALL_MESSAGE_BYTES_MAX);
         let peer = PeerServer::new(peer).max_decoding_message_size(MESSAGE_BYTES_MAX);
         let services = Routes::new(fleet)
+            .add_service(
+                TunnelServer::new(tunnel).max_decoding_message_size(SMALL_MESSAGE_BYTES_MAX),
+            )
             .add_service(peer)
             .add_service(access)
             .add_service(operator)

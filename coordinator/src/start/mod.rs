@@ -376,7 +376,7 @@ impl Member {
             node: node.clone(),
             config: config.clone(),
             own: self.own.clone(),
-            forward: forward.clone(),
+            forward,
             watches: Default::default(),
             parsing: common.parsing,
             notifier: common.notifier,
@@ -390,7 +390,7 @@ impl Member {
         let Listeners { http, http_tls, grpc, grpc_tls, .. } = listeners;
         let incoming =
             listen::incoming_with_users(grpc, grpc_tls, connections.clone(), stop.clone());
-        self.spawn_grpc_server(config, operator.clone(), gate.clone(), forward, incoming);
+        self.spawn_grpc_server(config, operator.clone(), gate.clone(), &connections, incoming);
         let incoming =
             listen::incoming_with_users(http, http_tls, connections.clone(), stop.clone());
         // Also accept the host name of the links in notifications, so that these links work without

@@ -4,4 +4,5 @@
 mod address_order;
 pub(crate) mod known_members;
 pub(crate) mod stream;
+mod tunnels;
 mod vouch;

@@ -2,12 +2,13 @@
 //! each failure; the driver decides what to send.
 
 use std::collections::BTreeSet;
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use probity_proto::v1::coordinator_message::Message;
 use probity_proto::v1::{CoordinatorMessage, ProberMessage};
 use probity_rpc::MESSAGE_BYTES_MAX;
-use probity_rpc::client::{cause, channel};
+use probity_rpc::client::cause;
 use probity_rpc::tls::TlsFiles;
 use probity_rpc::tunnel::to_member;
 use probity_rpc::v1::fleet_client::FleetClient;
@@ -18,6 +19,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::connection::address_order::AddressOrder;
 use crate::connection::known_members::KnownMembers;
+use crate::connection::tunnels::{Tunnels, Way};
 
 /// How many messages can be queued for sending. The driver keeps the ones that do not fit.
 const OUTGOING_MAX: usize = 64;
@@ -31,6 +33,7 @@ const LOG_AFTER: Duration = Duration::from_secs(5);
 /// While no coordinator accepts this prober, the prober logs each distinct connection error once.
 /// It logs at most this many errors until it is connected again.
 const LOGGED_REASONS_MAX: usize = 16;
+const NO_LEADER: &str = "it is not the leader and does not know of one: the cluster has no quorum";
 
 /// Logs why no coordinator accepts this prober. Each reason is logged only once per outage.
 struct RejectionLog {
@@ -87,17 +90,23 @@ pub(crate) async fn run(
     stop: CancellationToken,
 ) {
     let mut rejections = RejectionLog::new(prober);
+    let mut tunnels = Tunnels::new(known.clone(), tls.clone());
     let mut order = AddressOrder::new(known, tls.clone());
-    let mut hint: Option<String> = None;
+    let mut next: Option<Way> = None;
     let mut failures = 0u32;
     loop {
-        let address = hint.take().unwrap_or_else(|| order.next());
+        let way = next.take().unwrap_or_else(|| Way::direct(order.next(), OnceLock::new()));
+        let address = &way.address;
         let leave = CancellationToken::new();
         let end = tokio::select! {
             () = stop.cancelled() => return,
-            end = run_once(&address, tls.as_ref(), &events, &leave, &mut order) => end,
+            end = run_once(&way, tls.as_ref(), &events, &leave, &mut order) => end,
+            better = tunnels.find_better(&way) => {
+                next = Some(better);
+                End::Gone("the prober changes its way to the leader".to_owned(), true)
+            }
             () = leave.cancelled() => {
-                order.avoid(&address);
+                order.avoid(address);
                 End::Gone("it acknowledges nothing".to_owned(), false)
             }
         };
@@ -105,37 +114,39 @@ pub(crate) async fn run(
             End::NotLeader(leader, served) => {
                 if served {
                     rejections.reset();
+                    tunnels.forget();
                 } else if leader.is_none() {
-                    rejections.log(
-                        &address,
-                        "it is not the leader and does not know of one: the cluster has no quorum",
-                    );
+                    rejections.log(address, NO_LEADER);
                 }
-                hint = leader.map(|leader| to_member(&address, &leader));
+                next = leader.map(|leader| Way::direct(to_member(address, &leader), leader.into()));
             }
             End::Gone(reason, served) => {
                 failures = if served { 0 } else { failures.saturating_add(1) };
                 if served {
                     rejections.reset()
                 } else {
-                    rejections.log(&address, &reason)
+                    rejections.log(address, &reason)
                 }
-                if events
-                    .send(StreamEvent::Disconnected(format!("{address}: {reason}")))
-                    .await
-                    .is_err()
-                {
+                if next.is_none() {
+                    tunnels.on_failure(&way);
+                }
+                let event = StreamEvent::Disconnected(format!("{address}: {reason}"));
+                if events.send(event).await.is_err() {
                     return;
                 }
             }
+        }
+        drop(way);
+        if let Some(tunnel) = tunnels.take() {
+            next = Some(tunnel);
+            continue;
         }
         // Pause briefly even if the coordinator named a leader, because during an election two
         // coordinators may each name the other.
         let pause_max = Duration::from_millis(100) * 2u32.pow(failures.min(4));
         let pause = pause_max.mul_f64(rand::rng().random_range(0.5..1.0));
-        tokio::select! {
-            () = stop.cancelled() => return,
-            () = tokio::time::sleep(pause) => {}
+        if stop.run_until_cancelled(tokio::time::sleep(pause)).await.is_none() {
+            return;
         }
     }
 }
@@ -151,13 +162,14 @@ enum End {
 }
 
 async fn run_once(
-    address: &str,
+    way: &Way,
     tls: Option<&TlsFiles>,
     events: &mpsc::Sender<StreamEvent>,
     leave: &CancellationToken,
     order: &mut AddressOrder,
 ) -> End {
-    let channel = match channel(address, tls) {
+    let address = way.address.as_str();
+    let channel = match way.channel(tls) {
         Ok(channel) => channel,
         Err(e) => return End::Gone(e.to_string(), false),
     };
@@ -204,6 +216,9 @@ async fn run_once(
             }
             Ok(Some(message)) => {
                 served = true;
+                if let Some(Message::Welcome(welcome)) = &message.message {
+                    way.leader.get_or_init(|| welcome.member.clone());
+                }
                 if events.send(StreamEvent::Message(Box::new(message))).await.is_err() {
                     return End::Gone("the prober is shutting down".to_owned(), served);
                 }

@@ -345,6 +345,8 @@ const fn write(method: &'static str, roles: &'static [Role], scope: Scope) -> Ru
 ///   itself.
 pub const RULES: &[Rule] = &[
     rule("Fleet/Session", &[Role::Prober], Scope::Cluster),
+    rule("Tunnel/Open", &[Role::Prober], Scope::Cluster),
+    rule("Tunnel/TestLink", &[Role::Prober], Scope::Cluster),
     rule("Peer/Deliver", &[Role::Coordinator], Scope::Cluster),
     rule("Peer/Identify", &[Role::Coordinator, Role::Admin], Scope::Cluster),
     rule("Peer/Form", &[Role::Coordinator], Scope::Cluster),

@@ -85,7 +85,7 @@ pub async fn is_reachable(address: &str, tls: Option<&TlsFiles>) -> bool {
     matches!(tokio::time::timeout(route.timeout(), connect::dial(route, trust)).await, Ok(Ok(_)))
 }
 
-fn trust_of(tls: Option<&TlsFiles>) -> Trust {
+pub(crate) fn trust_of(tls: Option<&TlsFiles>) -> Trust {
     tls.cloned().map_or(Trust::Loopback, Trust::Files)
 }
 
@@ -93,7 +93,7 @@ fn host_and_port(address: &str) -> &str {
     address.strip_prefix("http://").or_else(|| address.strip_prefix("https://")).unwrap_or(address)
 }
 
-fn route_of(address: &str, trust: &Trust) -> Result<Route, AddressError> {
+pub(crate) fn route_of(address: &str, trust: &Trust) -> Result<Route, AddressError> {
     let is_plain = matches!(trust, Trust::Loopback);
     let direct = match WebAddress::parse(address) {
         Some(web) if !is_plain => return Ok(Route::Web(web)),
@@ -113,31 +113,37 @@ fn route_of(address: &str, trust: &Trust) -> Result<Route, AddressError> {
 
 /// Like [`channel`], but `trust` says how to verify the coordinator's identity.
 pub(crate) fn channel_with(address: &str, trust: Trust) -> Result<Channel, AddressError> {
-    // Detects a peer that vanished within 3 s.
-    open_channel(address, trust, Duration::from_secs(1), Duration::from_secs(2))
+    let route = route_of(address, &trust)?;
+    Ok(quick_endpoint(&route)?.connect_with_connector_lazy(connect::connector(route, trust)))
+}
+
+/// Detects a peer that vanished within 3 s.
+pub(crate) fn quick_endpoint(route: &Route) -> Result<Endpoint, AddressError> {
+    endpoint(route, Duration::from_secs(1), Duration::from_secs(2))
 }
 
 /// Like [`channel`], for large messages on a thin line, where a ping waits for seconds behind them.
 /// It detects a peer that vanished only within 20 s.
 pub fn patient_channel(address: &str, tls: Option<&TlsFiles>) -> Result<Channel, AddressError> {
-    open_channel(address, trust_of(tls), Duration::from_secs(5), Duration::from_secs(15))
+    let trust = trust_of(tls);
+    let route = route_of(address, &trust)?;
+    let endpoint = endpoint(&route, Duration::from_secs(5), Duration::from_secs(15))?;
+    Ok(endpoint.connect_with_connector_lazy(connect::connector(route, trust)))
 }
 
-fn open_channel(
-    address: &str,
-    trust: Trust,
+fn endpoint(
+    route: &Route,
     ping_every: Duration,
     timeout: Duration,
-) -> Result<Channel, AddressError> {
-    let route = route_of(address, &trust)?;
+) -> Result<Endpoint, AddressError> {
     // The scheme only completes the URI. The connector adds TLS.
     let endpoint = Endpoint::from_shared(format!("http://{}", route.server()))
-        .map_err(|_| AddressError::Invalid(address.to_owned()))?
+        .map_err(|_| AddressError::Invalid(route.server()))?
         .connect_timeout(route.timeout().max(timeout))
         .http2_keep_alive_interval(ping_every)
         .keep_alive_timeout(timeout)
         .keep_alive_while_idle(true);
-    Ok(endpoint.connect_with_connector_lazy(connect::connector(route, trust)))
+    Ok(endpoint)
 }
 
 /// A client for the gRPC API that operators use. It knows several coordinators, and finds the

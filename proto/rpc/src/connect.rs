@@ -21,7 +21,7 @@ use crate::verifiers::{Authority, Verifier};
 /// The time limit for a connection to a gRPC port.
 const DIRECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// A tunnel through a proxy takes up to eight round trips.
-const TUNNEL_TIMEOUT: Duration = Duration::from_secs(8);
+pub(crate) const TUNNEL_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// The way to a coordinator.
 #[derive(Debug, Clone)]
@@ -58,14 +58,23 @@ pub(crate) enum Trust {
     Pinned(String),
 }
 
+/// What the certificate of a coordinator must have.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Proof {
+    /// The name that the client dialled.
+    Name,
+    /// The role. Any member may be at the end of a tunnel, whatever the name of its start.
+    Role,
+}
+
 /// The error when TLS cannot be established, for example because one side rejects the other's
 /// certificate, or the server does not speak TLS. The string is a message for the user.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub(crate) struct Untrusted(String);
 
-type Connection = TokioIo<Box<dyn Io>>;
-type Failure = Box<dyn std::error::Error + Send + Sync>;
+pub(crate) type Connection = TokioIo<Box<dyn Io>>;
+pub(crate) type Failure = Box<dyn std::error::Error + Send + Sync>;
 
 /// A connector for tonic. It always takes `route` and ignores the URI.
 pub(crate) fn connector(
@@ -84,7 +93,7 @@ pub(crate) async fn dial(route: Route, trust: Trust) -> Result<Connection, Failu
 
 async fn dial_direct(address: String, trust: &Trust) -> Result<Connection, Failure> {
     let stream = crate::last_addresses::connect(&address).await?;
-    secure(&Route::Direct(address), Box::new(stream), trust).await
+    secure(address, Proof::Name, Box::new(stream), trust).await
 }
 
 /// `https://HOST:PORT` can also name a gRPC port. That is tried first, until a tunnel has opened.
@@ -106,10 +115,15 @@ async fn dial_web(web: WebAddress, trust: &Trust) -> Result<Connection, Failure>
         (Err(error), _) => return Err(error.into()),
     };
     *last_tunnel() = Some(web.url.clone());
-    secure(&Route::Web(web), stream, trust).await
+    secure(web.server(), Proof::Role, stream, trust).await
 }
 
-async fn secure(route: &Route, stream: Box<dyn Io>, trust: &Trust) -> Result<Connection, Failure> {
+pub(crate) async fn secure(
+    address: String,
+    proof: Proof,
+    stream: Box<dyn Io>,
+    trust: &Trust,
+) -> Result<Connection, Failure> {
     let (mut config, roots, authority) = match trust {
         Trust::Loopback => return Ok(TokioIo::new(stream)),
         Trust::Files(files) => (
@@ -123,11 +137,9 @@ async fn secure(route: &Route, stream: Box<dyn Io>, trust: &Trust) -> Result<Con
             format!("the authority with the fingerprint {root:.16}..."),
         ),
     };
-    if let Route::Web(_) = route {
-        // Any member may answer, and its certificate need not have the web server's name.
+    if proof == Proof::Role {
         config.dangerous().set_certificate_verifier(Arc::new(Verifier::Coordinator(roots)));
     }
-    let address = route.server();
     let mut stream = BufReader::new(start_tls(&address, stream, config, &authority).await?);
     // In TLS 1.3 the server checks our certificate after our side of the handshake has finished. An
     // HTTP/2 server sends its first bytes without being asked, so they show that it accepted us. By

@@ -46,10 +46,10 @@ pub(crate) fn no_address() -> io::Error {
 
 /// Returns the first success, or all errors. One name can lead to all members, so a dead host must
 /// not use up the time of the others: the next attempt begins after a failure or `head_start`.
-pub(crate) async fn race<T, E, F: Future<Output = Result<T, E>>>(
-    addresses: Vec<SocketAddr>,
+pub(crate) async fn race<A, T, E, F: Future<Output = Result<T, E>>>(
+    addresses: Vec<A>,
     head_start: Duration,
-    mut attempt: impl FnMut(SocketAddr) -> F,
+    mut attempt: impl FnMut(A) -> F,
 ) -> Result<T, Vec<E>> {
     let mut waiting = addresses.into_iter();
     let mut attempts = FuturesUnordered::new();

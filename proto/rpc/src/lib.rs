@@ -20,6 +20,7 @@ pub mod last_release;
 pub mod oauth;
 mod permitted_uses;
 pub mod pki;
+pub mod prober_link;
 pub mod redact;
 pub mod refusal;
 pub mod renewal;

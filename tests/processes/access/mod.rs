@@ -7,6 +7,7 @@ mod cluster;
 mod enrolment;
 mod exposure;
 mod first_release;
+mod follower;
 mod form_writes;
 mod http_apply;
 mod names;

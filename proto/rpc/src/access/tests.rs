@@ -43,6 +43,7 @@ fn access_by_method_and_role_is_as_documented() {
     let table = [
         //                        coord prob view oper chaos admin | v:s o:s c:s a:s | ann a:s
         ("Fleet/Session", "        .     y    .    .    .     .       .   .   .   .    .   . "),
+        ("Tunnel/Open", "          .     y    .    .    .     .       .   .   .   .    .   . "),
         ("Peer/Deliver", "         y     .    .    .    .     .       .   .   .   .    .   . "),
         ("Peer/Identify", "        y     .    .    .    .     y       .   .   .   .    .   . "),
         ("Peer/Form", "            y     .    .    .    .     .       .   .   .   .    .   . "),

@@ -2,8 +2,10 @@
 //!
 //! The client opens a WebSocket, and the member that answers passes its bytes to a member's gRPC
 //! port. The usual mutual TLS runs inside, so proxies on the way can neither read nor forge a call.
+//! A prober can also open a tunnel with a gRPC call, at a follower.
 
 mod address;
+pub mod call;
 pub(crate) mod open;
 mod proxy;
 mod stream;
