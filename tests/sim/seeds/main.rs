@@ -13,7 +13,7 @@ mod search;
 
 use std::ops::Range;
 
-use probity_sim::{BUGS, Bug, Counts, Report, run, run_bad_day, run_shift, run_wide};
+use probity_sim::{BUGS, Bug, Counts, Report, run, run_bad_day, run_bad_link, run_shift, run_wide};
 
 use pins::Pin;
 use search::Simulation;
@@ -225,6 +225,15 @@ fn faults_with_rare_coincidences_break_no_rule() {
 #[test]
 fn wide_network_causes_no_election_and_no_flood() {
     assert_no_violation(run_wide, search::seeds(4), "--wide");
+}
+
+#[test]
+fn prober_with_a_bad_link_reports_through_a_follower_and_returns() {
+    let counts = assert_no_violation(run_bad_link, search::seeds(4), "--bad-link");
+
+    for wanted in ["prober reported through a follower", "prober left its tunnel"] {
+        assert!(counts.get(wanted) > 0, "never happened: {wanted}");
+    }
 }
 
 mod bad_days {

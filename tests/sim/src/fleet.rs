@@ -10,8 +10,10 @@ use probity_proto::v1::command::Op;
 use probity_proto::v1::coordinator_message::Message as ToProber;
 use probity_proto::v1::prober_message::Message as FromProber;
 use probity_proto::v1::*;
+use probity_session::routing::Symptom;
 use prost::Message as _;
 
+use crate::bad_link::{Size, Tunnel};
 use crate::member::{ProberInput, Request, Waiter, command};
 use crate::net::Host;
 use crate::world::{Event, World};
@@ -33,6 +35,7 @@ pub(crate) struct Stream {
     pub(crate) prober_life: u64,
     pub(crate) m: usize,
     pub(crate) member_life: u64,
+    pub(crate) tunnel: Option<Tunnel>,
     broken: bool,
     /// The arrival time of the newest message in each direction. The next message cannot overtake
     /// it.
@@ -61,13 +64,12 @@ impl World {
         if self.probers[p].life != life {
             return;
         }
-        let (from, to) = (Host::Prober(p), Host::Member(m));
-        let reachable = self.members[m].node.is_some()
-            && self.members[m].accepts
-            && (self.paused(m).is_none() || self.members[m].disk_hangs)
-            && !self.net.is_blocked(from, to)
-            && !self.net.is_blocked(to, from);
-        if !reachable {
+        let tunnel = self.take_tunnel(p).filter(|t| self.members[t.leader].node.is_some());
+        let m = tunnel.map_or(m, |tunnel| tunnel.leader);
+        if tunnel.is_none() && !self.can_connect(p, m) {
+            if self.probers[p].process.as_ref().is_some_and(|q| q.ways.named == Some(m)) {
+                self.search(p, m, Symptom::NoConnection);
+            }
             return self.connect_later(p, None);
         }
         self.next_stream += 1;
@@ -75,9 +77,25 @@ impl World {
         let member_life = self.members[m].life;
         self.streams.insert(
             stream,
-            Stream { p, prober_life: life, m, member_life, broken: false, arrives: [0; 2] },
+            Stream { p, prober_life: life, m, member_life, tunnel, broken: false, arrives: [0; 2] },
         );
+        if tunnel.is_some() {
+            self.plan_link_test(stream);
+        }
         self.prober_connected(p, stream);
+    }
+
+    /// Whether prober `p` can open a direct connection to member `m`.
+    pub(crate) fn can_connect(&self, p: usize, m: usize) -> bool {
+        self.accepts_from(Host::Prober(p), m) && !self.link_loses(p, m, Size::Small)
+    }
+
+    pub(crate) fn accepts_from(&self, from: Host, m: usize) -> bool {
+        self.members[m].node.is_some()
+            && self.members[m].accepts
+            && (self.paused(m).is_none() || self.members[m].disk_hangs)
+            && !self.net.is_blocked(from, Host::Member(m))
+            && !self.net.is_blocked(Host::Member(m), from)
     }
 
     /// Breaks a stream. Each side notices it some time later.
@@ -91,13 +109,22 @@ impl World {
         let (a, b) = (self.rng.hosts.below(most), self.rng.hosts.below(most));
         self.after(a, Event::MemberLearnsBreak { stream });
         self.after(b, Event::ProberLearnsBreak { stream });
+        if slowly {
+            self.on_stream_hangs(stream);
+        }
     }
 
-    fn arrival(&mut self, stream: u64, up: bool) -> Option<u64> {
+    fn arrival(&mut self, stream: u64, up: bool, size: Size) -> Option<u64> {
         let s = self.streams.get(&stream).filter(|s| !s.broken)?;
         let (p, m) = (Host::Prober(s.p), Host::Member(s.m));
         let (from, to) = if up { (p, m) } else { (m, p) };
-        let Some(delay) = self.net.stream(from, to, &mut self.counts) else {
+        let prober = s.p;
+        let delay = match s.tunnel {
+            Some(tunnel) => self.tunnel_delay(prober, tunnel, size),
+            None if self.link_loses(prober, s.m, size) => None,
+            None => self.net.stream(from, to, &mut self.counts),
+        };
+        let Some(delay) = delay else {
             self.break_stream(stream, true);
             return None;
         };
@@ -108,8 +135,9 @@ impl World {
     }
 
     pub(crate) fn tell_member(&mut self, stream: u64, message: FromProber) {
+        let size = if matches!(message, FromProber::Rows(_)) { Size::Large } else { Size::Small };
         let message = Box::new(ProberMessage { message: Some(message) });
-        let Some(mut at) = self.arrival(stream, true) else { return };
+        let Some(mut at) = self.arrival(stream, true, size) else { return };
         let Some(s) = self.streams.get_mut(&stream) else { return };
         if let Some(bytes_per_s) = self.probers[s.p].uplink_bytes_per_s {
             at += message.encoded_len() as u64 * 1_000_000 / bytes_per_s;
@@ -122,7 +150,8 @@ impl World {
     }
 
     fn tell_prober(&mut self, stream: u64, message: ToProber) {
-        if let Some(at) = self.arrival(stream, false) {
+        let size = if matches!(message, ToProber::Desired(_)) { Size::Large } else { Size::Small };
+        if let Some(at) = self.arrival(stream, false, size) {
             self.at(
                 at,
                 Event::ToProber {

@@ -7,7 +7,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Instant;
 
 use clap::{Parser, Subcommand};
-use probity_sim::{BUGS, Bug, Counts, Report, run, run_bad_day, run_shift, run_wide, weather};
+use probity_sim::{
+    BUGS, Bug, Counts, Report, run, run_bad_day, run_bad_link, run_shift, run_wide, weather,
+};
 
 /// Simulates clusters of coordinators, probers and operators under faults, and checks that every
 /// rule holds
@@ -39,6 +41,9 @@ struct Arguments {
     /// Simulate members that are far apart, on thin lines and slow disks
     #[arg(long, conflicts_with_all = ["bad_days", "shifts"])]
     wide: bool,
+    /// Add a link between a prober and the leader that is cut, or loses large packets
+    #[arg(long, conflicts_with_all = ["bad_days", "shifts", "wide"])]
+    bad_link: bool,
     /// Number of seeds that run at the same time
     #[arg(
         long,
@@ -105,6 +110,8 @@ fn simulate(arguments: &Arguments) -> ExitCode {
                 " --shifts"
             } else if arguments.wide {
                 " --wide"
+            } else if arguments.bad_link {
+                " --bad-link"
             } else {
                 ""
             };
@@ -144,6 +151,8 @@ fn run_all(arguments: &Arguments, bug: Option<Bug>) -> (Counts, Vec<Report>, u64
                         run_shift
                     } else if arguments.wide {
                         run_wide
+                    } else if arguments.bad_link {
+                        run_bad_link
                     } else {
                         run
                     };

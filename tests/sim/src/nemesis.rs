@@ -402,6 +402,7 @@ impl World {
     /// Ends all faults. No new one begins after this.
     pub(crate) fn heal(&mut self) {
         self.net.heal();
+        self.repair_link();
         self.targets_up = true;
         self.inventory.mend();
         self.at(self.now, Event::Operator);

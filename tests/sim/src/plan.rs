@@ -213,6 +213,12 @@ impl Plan {
         }
     }
 
+    /// The usual plan, with enough members for a tunnel.
+    pub(crate) fn with_followers(seed: u64) -> Plan {
+        let plan = Plan::new(seed);
+        Plan { members: plan.members.max(3), ..plan }
+    }
+
     /// The plan for a wide network.
     pub(crate) fn wide(seed: u64) -> Plan {
         Plan {

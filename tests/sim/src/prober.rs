@@ -8,8 +8,10 @@ use probity_proto::bugs::{self, Bug};
 use probity_proto::v1::coordinator_message::Message as FromCoordinator;
 use probity_proto::v1::prober_message::Message as ToCoordinator;
 use probity_proto::v1::*;
+use probity_session::routing::Symptom;
 use probity_session::{Batch, Clock, Config, FaultAction, Session, StoreError, WriteNeed};
 
+use crate::bad_link::Ways;
 use crate::clock::HostClock;
 use crate::disk::Disk;
 use crate::engine::{Engine, Journal, Order};
@@ -80,6 +82,7 @@ pub(crate) struct Process {
     /// The number of the newest planned wake-up. Older ones are ignored.
     turn: u64,
     next_member: usize,
+    pub(crate) ways: Ways,
     failures: u32,
     /// The newest row that the store knew at the start. `None` after the first acknowledgement.
     stored_sequence: Option<u64>,
@@ -165,6 +168,7 @@ impl World {
             engine: Engine::default(),
             turn: 0,
             next_member: p,
+            ways: Ways::default(),
             failures: 0,
             fence: 0,
         });
@@ -227,6 +231,7 @@ impl World {
     pub(crate) fn connect_later(&mut self, p: usize, hint: Option<usize>) {
         let (members, life) = (self.plan.hosts(), self.probers[p].life);
         let Some(process) = &mut self.probers[p].process else { return };
+        process.ways.named = hint;
         let m = hint.unwrap_or_else(|| {
             process.next_member += 1;
             process.next_member % members
@@ -263,7 +268,12 @@ impl World {
         }
         if let Some(process) = prober.process.as_mut().filter(|p| p.stream == Some(stream)) {
             process.stream = None;
-            process.welcomed = false;
+            let was_welcomed = std::mem::take(&mut process.welcomed);
+            if was_welcomed && hint.is_none() {
+                let symptom =
+                    if s.tunnel.is_some() { Symptom::TunnelEnded } else { Symptom::StreamEnded };
+                self.search(s.p, s.m, symptom);
+            }
             self.connect_later(s.p, hint);
         }
     }

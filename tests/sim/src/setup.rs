@@ -6,6 +6,7 @@ use probity_proto::v1::receiver_spec::Receiver;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
+use crate::bad_link::LinkEvent;
 use crate::client::{Ask, Client, holder};
 use crate::clock::HostClock;
 use crate::disk::Disk;
@@ -92,6 +93,9 @@ impl World {
         }
         self.clients[0].script.push_back(Ask::Put(first));
         self.at(QUIET_US, Event::Nemesis);
+        if self.bad_link.is_some() {
+            self.at(QUIET_US, Event::Link(LinkEvent::Change));
+        }
         self.at(self.plan.chaos_us, Event::Progress);
     }
 

@@ -11,6 +11,7 @@ use prost::Message as _;
 use crate::bad_day::BadDay;
 use crate::bad_day::script::Script;
 use crate::bad_day::sending::Attempt;
+use crate::bad_link::{BadLink, LinkEvent};
 use crate::change::Change;
 use crate::checks::Checks;
 use crate::client::{Answer, Call, Caller, Client};
@@ -69,6 +70,7 @@ pub(crate) enum Event {
     Progress,
     BadDay,
     Wide,
+    Link(LinkEvent),
 }
 
 struct Scheduled {
@@ -122,6 +124,7 @@ pub(crate) enum Phase {
 pub(crate) enum Mode {
     Faults,
     BadDay(Script),
+    BadLink,
     Wide,
 }
 
@@ -157,15 +160,18 @@ pub(crate) struct World {
     pub(crate) inventory: Inventory,
     pub(crate) bad_day: Option<BadDay>,
     pub(crate) wide: Option<Wide>,
+    pub(crate) bad_link: Option<BadLink>,
 }
 
 impl World {
     pub(crate) fn new(seed: u64, mode: Mode) -> World {
+        let bad_link = matches!(mode, Mode::BadLink).then(|| BadLink::new(seed));
         let (plan, bad_day, wide) = match mode {
             Mode::Faults => (Plan::new(seed), None, None),
             Mode::BadDay(script) => {
                 (Plan::without_faults(seed, script.members), Some(BadDay::new(script)), None)
             }
+            Mode::BadLink => (Plan::with_followers(seed), None, None),
             Mode::Wide => (Plan::wide(seed), None, Some(Wide::new(seed))),
         };
         let stream = |name: &str| Rng::new(seed, name);
@@ -201,6 +207,7 @@ impl World {
             inventory: Inventory::new(),
             bad_day,
             wide,
+            bad_link,
             plan,
         };
         world.set_up();
@@ -302,6 +309,7 @@ impl World {
             | Event::Undo(_)
             | Event::BadDay
             | Event::Wide
+            | Event::Link(_)
             | Event::Progress => None,
         }
     }
@@ -371,6 +379,7 @@ impl World {
             Event::Operator => self.operator_turn(),
             Event::Undo(undo) => self.undo(undo),
             Event::BadDay => self.bad_day_turn(),
+            Event::Link(event) => self.on_link_event(event),
             Event::Wide => self.wide_turn(),
             Event::Progress => self.progress_turn(),
         }

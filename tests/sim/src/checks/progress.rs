@@ -42,16 +42,23 @@ impl World {
             }
             return self.after(CHECK_EVERY_US, Event::Progress);
         }
-        match self.unmet_demand() {
+        match self.unmet_demand().or_else(|| self.unmet_about_link()) {
             None => {
                 self.final_checks();
-                self.begin_trial();
+                if self.bad_link.is_none() {
+                    self.begin_trial();
+                }
             }
             Some(demand) if self.now > self.checks.progress.until => {
                 self.violate("progress", demand)
             }
             Some(_) => self.after(CHECK_EVERY_US, Event::Progress),
         }
+    }
+
+    /// Gives the cluster this long from now to meet the conditions for progress.
+    pub(crate) fn extend_progress(&mut self, us: u64) {
+        self.checks.progress.until = self.now + us;
     }
 
     /// Describes the first condition for progress that the cluster does not meet yet.
