@@ -13,6 +13,9 @@ use super::interface::{Event, EventKind, Stamps};
 use super::packet::IcmpError;
 use crate::run::Failure;
 
+/// A packet without a reply after this time is lost, unless most round trips are that slow.
+const FULL_WAIT: Duration = Duration::from_secs(1);
+
 /// The results of all packets of one run.
 #[derive(Debug, Default)]
 pub(super) struct Stats {
@@ -53,10 +56,14 @@ impl Stats {
     }
 
     /// Forgets the last packets if their replies may still be on their way at the run's `end`.
-    /// That is so within twice the longest round trip.
+    /// That is so within twice the median round trip. Slower replies extend this wait only up to
+    /// [`FULL_WAIT`], so that one of them cannot hide a loss that begins after it.
     pub(super) fn forget_pending(&mut self, end: Duration) {
-        let Some(longest_ns) = self.packets.iter().filter_map(|p| p.rtt_ns).max() else { return };
-        let wait = 2 * Duration::from_nanos(longest_ns);
+        let rtts_ns = self.rtts_ns();
+        let Some(&longest_ns) = rtts_ns.last() else { return };
+        let twice = |ns: u64| 2 * Duration::from_nanos(ns);
+        let median_ns = rtts_ns[(rtts_ns.len() - 1) / 2];
+        let wait = twice(longest_ns).min(FULL_WAIT).max(twice(median_ns));
         while self.packets.pop_if(|p| p.is_missing() && p.offset + wait > end).is_some() {}
     }
 
@@ -354,6 +361,19 @@ mod tests {
             stats.forget_pending(Duration::from_millis(end_ms));
 
             assert_eq!(reason(&stats, IcmpCheck::default()), expected, "{end_ms} ms");
+        }
+    }
+
+    #[test]
+    fn one_slow_reply_does_not_hide_a_later_loss() {
+        // The two unanswered packets leave after 2 s and 3 s.
+        for (end_ms, expected) in [(3_500, (3, 1)), (4_000, (4, 2))] {
+            let mut stats = stats_of(&[(0, 10_000), (1, 2_400_000)]);
+
+            stats.forget_pending(Duration::from_millis(end_ms));
+
+            let counts = stats.measurement().counts.expect("counts");
+            assert_eq!((counts.sent, counts.lost()), expected, "{end_ms} ms");
         }
     }
 
