@@ -58,7 +58,7 @@ macro_rules! metrics {
     (@define $kind:ident $name:literal [$($label:ident),*] $help:literal) => {
         $crate::metrics::Definition {
             name: $name,
-            kind: $crate::metrics::MetricType::$kind,
+            kind: <$crate::metrics::$kind as $crate::metrics::Value>::TYPE,
             labels: &[$(stringify!($label)),*],
             help: $help,
         }
@@ -69,6 +69,10 @@ macro_rules! metrics {
 pub type Counter = u64;
 /// The value of a gauge.
 pub type Gauge = f64;
+
+/// The value of a counter of time, in microseconds. It is exported in seconds.
+#[derive(Debug)]
+pub struct TimeCounter(pub u64);
 
 /// The value of a histogram of durations. It is exported in seconds.
 #[derive(Debug)]
@@ -84,16 +88,31 @@ pub struct Histogram {
 /// The value of one series.
 pub trait Value: fmt::Debug + Send + Sync + 'static {
     #[doc(hidden)]
+    const TYPE: MetricType;
+
+    #[doc(hidden)]
     fn encode(&self, encoder: MetricEncoder<'_>) -> fmt::Result;
 }
 
 impl Value for Counter {
+    const TYPE: MetricType = MetricType::Counter;
+
     fn encode(&self, mut encoder: MetricEncoder<'_>) -> fmt::Result {
         encoder.encode_counter::<NoLabelSet, _, u64>(self, None)
     }
 }
 
+impl Value for TimeCounter {
+    const TYPE: MetricType = MetricType::Counter;
+
+    fn encode(&self, mut encoder: MetricEncoder<'_>) -> fmt::Result {
+        encoder.encode_counter::<NoLabelSet, _, u64>(&(self.0 as f64 / 1e6), None)
+    }
+}
+
 impl Value for Gauge {
+    const TYPE: MetricType = MetricType::Gauge;
+
     fn encode(&self, mut encoder: MetricEncoder<'_>) -> fmt::Result {
         // Scripts compare the text, so a whole number is `1`, and not `1.0`.
         let whole = *self as i64;
@@ -106,6 +125,8 @@ impl Value for Gauge {
 }
 
 impl Value for Histogram {
+    const TYPE: MetricType = MetricType::Histogram;
+
     fn encode(&self, mut encoder: MetricEncoder<'_>) -> fmt::Result {
         let bounds = self.bounds_us.iter().map(|us| *us as f64 / 1e6).chain([f64::INFINITY]);
         let buckets: Vec<(f64, u64)> = bounds.zip(self.counts.iter().copied()).collect();

@@ -20,7 +20,7 @@ use probity_proto::v1::WarningKind;
 use probity_proto::v1::*;
 use probity_replica::{Role, Status};
 use probity_server::connections::Connections;
-use probity_server::metrics::Scrape;
+use probity_server::metrics::{Scrape, TimeCounter};
 
 probity_server::metrics! {
     /// The metrics that each coordinator exports about itself.
@@ -91,6 +91,17 @@ probity_server::metrics! {
     EXPIRY: Gauge "probity_check_certificate_expiry_timestamp_seconds"
         [namespace, probe, target, zone]
         "When the first certificate expires that the latest run saw.";
+    SENT: Counter "probity_check_packets_sent_total" [namespace, probe, target, zone]
+        "Echo requests of the good and bad scheduled runs of a ping.";
+    RECEIVED: Counter "probity_check_packets_received_total" [namespace, probe, target, zone]
+        "Echo requests that got a reply; the others are lost.";
+    ROUND_TRIPS: TimeCounter "probity_check_round_trip_seconds_total"
+        [namespace, probe, target, zone]
+        "Sum of the round trips; divide it by the received packets for the mean.";
+    JITTER: TimeCounter "probity_check_jitter_seconds_total" [namespace, probe, target, zone]
+        "Sum of the differences between consecutive round trips; divide it by the pairs.";
+    JITTER_PAIRS: Counter "probity_check_jitter_pairs_total" [namespace, probe, target, zone]
+        "Pairs of consecutive round trips.";
     DISCOVERED: Gauge "probity_discovery_targets" [namespace, probe]
         "Number of discovered targets that the probe checks.";
     DISCOVERY_FAILING: Gauge "probity_discovery_failing" [namespace, probe]
@@ -142,6 +153,7 @@ pub(crate) async fn scrape(node: &Node, connections: &Connections) -> Result<Str
         // With 10,000 checks this takes long enough to delay other requests.
         let write = move || {
             checks(&all, &mut out);
+            packets(&all, &mut out);
             out
         };
         out = run_blocking(write).await.map_err(|_| ProposeError::Stopping)?;
@@ -186,6 +198,23 @@ fn checks(all: &[CheckRuns], out: &mut Scrape) {
     out.add(&PHASE, phases);
     out.add(&STATUS, runs.clone().filter_map(|(of, run)| Some((of, f64::from(run.http_status?)))));
     out.add(&EXPIRY, runs.filter_map(|(of, run)| Some((of, run.certificate_expires_s? as f64))));
+}
+
+fn packets(all: &[CheckRuns], out: &mut Scrape) {
+    let zones = all.iter().flat_map(|check| {
+        let CheckRuns { namespace, probe, target, packets, .. } = check;
+        packets.iter().map(move |(zone, counts, round_trips_us)| {
+            ([namespace.as_str(), probe, target, zone], counts, *round_trips_us)
+        })
+    });
+    let series = |read: fn(&PacketCounts) -> i64| {
+        zones.clone().map(move |(of, counts, _)| (of, read(counts).cast_unsigned()))
+    };
+    out.add(&SENT, series(|counts| counts.sent));
+    out.add(&RECEIVED, series(|counts| counts.received));
+    out.add(&ROUND_TRIPS, zones.clone().map(|(of, _, us)| (of, TimeCounter(us))));
+    out.add(&JITTER, series(|counts| counts.jitter_sum_us).map(|(of, us)| (of, TimeCounter(us))));
+    out.add(&JITTER_PAIRS, series(|counts| counts.jitter_pairs));
 }
 
 fn runs(total: &AccountView, out: &mut Scrape) {
@@ -318,4 +347,41 @@ async fn alerts_of_probes(node: &Node) -> Result<Vec<([String; 4], AlertState)>,
         all.push((labels.map(str::to_owned), alert.state()));
     };
     api::fold(node, |state| &state.alerts, Vec::new(), add).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn packets_are_counters_and_their_times_are_seconds() {
+        let counts =
+            PacketCounts { sent: 20, received: 16, jitter_sum_us: 1_500, jitter_pairs: 15 };
+        let check = CheckRuns {
+            namespace: "net".to_owned(),
+            probe: "link".to_owned(),
+            target: "lon".to_owned(),
+            verdict: Verdict::Up,
+            runs: Vec::new(),
+            packets: vec![("ams".to_owned(), counts, 125_000)],
+        };
+        let mut out = Scrape::default();
+
+        packets(&[check], &mut out);
+
+        let text = out.into_text();
+        let labels = r#"{namespace="net",probe="link",target="lon",zone="ams"}"#;
+        for (name, value) in [
+            ("packets_sent", "20"),
+            ("packets_received", "16"),
+            ("round_trip_seconds", "0.125"),
+            ("jitter_seconds", "0.0015"),
+            ("jitter_pairs", "15"),
+        ] {
+            assert!(
+                text.contains(&format!("probity_check_{name}_total{labels} {value}\n")),
+                "{text}"
+            );
+        }
+    }
 }

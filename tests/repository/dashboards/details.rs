@@ -17,14 +17,19 @@ const ROWS: [(&str, &[&str]); 6] = [
 ];
 
 /// The titles of the metrics whose names do not make a clear one.
-const TITLES: [(&str, &str); 40] = [
+const TITLES: [(&str, &str); 45] = [
     ("alert_firing", "Firing alerts"),
     ("backup_failing", "Failing backups"),
     ("build_info", "Versions"),
     ("check_certificate_expiry_timestamp_seconds", "Expiry of certificates"),
     ("check_duration_seconds", "Duration of the latest run"),
     ("check_http_status_code", "HTTP status of the latest run"),
+    ("check_jitter_pairs_total", "Pairs of consecutive round trips"),
+    ("check_jitter_seconds_total", "Sum of the differences between round trips"),
+    ("check_packets_received_total", "Received packets"),
+    ("check_packets_sent_total", "Sent packets"),
     ("check_phase_duration_seconds", "Phases of the latest run"),
+    ("check_round_trip_seconds_total", "Sum of the round trips"),
     ("check_verdict", "Verdicts of checks"),
     ("connections_closed_idle_total", "Idle connections closed"),
     ("discovery_failing", "Failing discoveries"),

@@ -160,6 +160,39 @@ fn targets() -> Vec<Vec<Panel>> {
     ]]
 }
 
+/// Each figure is a quotient of two counters, so that no percentage is averaged.
+fn pings() -> Vec<Vec<Panel>> {
+    let rate = |name: &str| {
+        let series = format!("probity_check_{name}_total{{{PROBES}}}");
+        format!("sum by (namespace, probe, target, zone) (rate({series}[$__rate_interval]))")
+    };
+    let chart = |title: &str, description: &'static str, unit: &'static str, query: String| {
+        panel(title, description, View::Chart, &format!("topk(10, {query} >= 0)"))
+            .unit(unit)
+            .legend(&format!("{OF_PROBE} {{{{target}}}} from {{{{zone}}}}"))
+    };
+    vec![vec![
+        chart(
+            "Where are packets lost?",
+            "The share of pings without a reply, for the ten worst links at each time.",
+            "percentunit",
+            format!("(1 - {} / {})", rate("packets_received"), rate("packets_sent")),
+        ),
+        chart(
+            "How long are round trips?",
+            "The mean round trip, for the ten slowest links at each time.",
+            "s",
+            format!("{} / {}", rate("round_trip_seconds"), rate("packets_received")),
+        ),
+        chart(
+            "Where is jitter high?",
+            "The mean difference between consecutive round trips, for the ten worst links.",
+            "s",
+            format!("{} / {}", rate("jitter_seconds"), rate("jitter_pairs")),
+        ),
+    ]]
+}
+
 fn spending() -> Vec<Vec<Panel>> {
     let left = "The share of the error budget that is left. Below 0, the budget is overspent.";
     let rate = "The highest rate that both windows of a rule show. At 1, the budget just lasts.";
@@ -252,6 +285,7 @@ pub(super) fn rows() -> Vec<Row> {
         ("At a glance", summary()),
         ("What is down?", outages()),
         ("How do targets respond?", targets()),
+        ("How is the network?", pings()),
         ("Which budget burns?", spending()),
         ("Is Probity well?", own_health()),
     ];

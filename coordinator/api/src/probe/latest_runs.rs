@@ -1,10 +1,10 @@
-//! Reads the verdict of each check and its latest run in each zone, for `/metrics`.
+//! Reads the verdict of each check and its latest run and packets in each zone, for `/metrics`.
 //!
 //! The figures come from the details that each vote keeps anyway, so they cost no write.
 
 use probity_coordinator_node::{Live, ProposeError};
 use probity_core::checks::details;
-use probity_core::{State, assign, pair_key};
+use probity_core::{State, assign, history, pair_key};
 use probity_proto::reason::Class;
 use probity_proto::v1::check_kind::Kind;
 use probity_proto::v1::*;
@@ -25,6 +25,8 @@ pub struct CheckRuns {
     pub verdict: Verdict,
     /// One for each zone that has a current result.
     pub runs: Vec<LatestRun>,
+    /// For a ping: the label `zone`, its counters, and the sum of its round trips in microseconds.
+    pub packets: Vec<(String, PacketCounts, u64)>,
 }
 
 /// The latest run of a check in one zone.
@@ -50,6 +52,9 @@ pub(crate) async fn read(node: &impl StateReader) -> Result<Vec<CheckRuns>, Prop
             target: check.target_key.clone(),
             verdict: check.verdict(),
             runs: of_zones(state, check),
+            packets: history::packet_counters(state, &check.check)
+                .map(|(zone, counts, round_trips_us)| (zone.to_owned(), counts, round_trips_us))
+                .collect(),
         });
     };
     fold(node, |state| &state.checks, Vec::new(), add).await
