@@ -31,7 +31,7 @@ use probity_proto::credentials::{self, Scope};
 
 pub use exporters::OtelError;
 use exporters::{Signal, duration, variable};
-pub use metrics::{Measured, Metrics, Reading, Run};
+pub use metrics::{Measured, Metrics, Packets, Reading, Run};
 pub use spans::{Dropped, SpanReport};
 use spans::{Settings, SpanQueue};
 

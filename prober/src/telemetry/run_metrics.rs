@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use probity_otel::{Measured, Run};
+use probity_otel::{Measured, Packets, Run};
 use probity_proto::lower;
 use probity_proto::reason::Class;
 use probity_proto::v1::check_kind::Kind;
@@ -15,6 +15,7 @@ pub(crate) fn describe<'r>(spec: &CheckSpec, info: &RunInfo<'r>, result: &RunRes
     let kind = spec.kind.as_ref();
     let is_http = kind.is_some_and(|kind| matches!(kind.kind, Some(Kind::Http(_))));
     let class = result.reason.class();
+    let packets = if class == Class::Missed { None } else { result.packets.as_deref() };
     Run {
         assignment: info.assignment,
         check: info.check,
@@ -24,6 +25,10 @@ pub(crate) fn describe<'r>(spec: &CheckSpec, info: &RunInfo<'r>, result: &RunRes
         reason: (result.reason != Reason::Good).then(|| result.reason.label()),
         lag_us: Some(info.lag_us),
         measured: (class != Class::Missed).then(|| measure(result, is_http)),
+        packets: packets.map(|run| Packets {
+            counts: run.counts.unwrap_or_default(),
+            round_trip_sum_us: run.round_trip_sum_us,
+        }),
     }
 }
 

@@ -8,6 +8,7 @@
 
 mod gauges;
 mod group;
+mod packets;
 mod provider;
 mod store;
 #[cfg(test)]
@@ -28,6 +29,7 @@ use crate::failure::{Failure, Hints, Retry, THROTTLED_PAUSE};
 use gauges::seconds;
 pub use gauges::{Measured, Reading};
 use group::lock;
+pub use packets::Packets;
 use provider::{Origin, Provider};
 pub use store::Run;
 use store::Store;

@@ -10,6 +10,7 @@ use probity_proto::credentials::hide_in_label;
 
 use super::gauges::{Measured, seconds};
 use super::group::{Count, Group};
+use super::packets::{PacketCounters, PacketSeries, Packets};
 use super::provider::{Origin, Provider};
 
 /// A finished run.
@@ -32,6 +33,8 @@ pub struct Run<'r> {
     pub lag_us: Option<u64>,
     /// What the run measured. `None` for a missed run.
     pub measured: Option<Measured>,
+    /// The packets of a ping that was not missed. They count only for a scheduled run.
+    pub packets: Option<Packets>,
 }
 
 #[derive(Debug)]
@@ -43,6 +46,7 @@ pub(super) struct Check {
     series: Vec<Series>,
     /// The last run, unless it was missed. An older value would look like a present one.
     last: Option<Measured>,
+    packets: Option<Arc<PacketSeries>>,
 }
 
 /// The runs of a check that have the same labels.
@@ -64,11 +68,18 @@ pub(super) struct Store {
     assignments: HashSet<u64>,
     checks: HashMap<Arc<str>, Check>,
     groups: Vec<Group>,
+    packets: PacketCounters,
 }
 
 impl Store {
     pub(super) fn new(origin: Origin) -> Store {
-        Store { origin, assignments: HashSet::new(), checks: HashMap::new(), groups: Vec::new() }
+        Store {
+            origin,
+            assignments: HashSet::new(),
+            checks: HashMap::new(),
+            groups: Vec::new(),
+            packets: PacketCounters::default(),
+        }
     }
 
     pub(super) fn set_assignments(&mut self, assignments: HashSet<u64>) {
@@ -88,6 +99,13 @@ impl Store {
             let bind = || self.groups[series.group].duration.bind(&series.count.labels);
             series.duration.get_or_insert_with(bind).record(seconds(measured.duration_us));
         }
+        if let (Some(packets), Some(_)) = (run.packets, run.assignment) {
+            let known = check.packets.take();
+            let series =
+                known.unwrap_or_else(|| self.packets.add(&self.origin, check.labels(run.kind)));
+            series.add(packets);
+            check.packets = Some(series);
+        }
         // A late run of an earlier assignment must not make the check look removed.
         if check.assignment == run.assignment || check.is_removed(&self.assignments) {
             (check.assignment, check.kind, check.last) = (run.assignment, run.kind, run.measured);
@@ -98,6 +116,7 @@ impl Store {
     pub(super) fn providers(&mut self) -> Vec<Arc<Provider>> {
         self.groups.iter_mut().for_each(Group::compact);
         let counts = self.groups.iter().map(|group| group.count_provider.clone());
+        let counts = counts.chain(self.packets.providers());
         counts.chain(self.groups.iter().map(|group| group.duration_provider.clone())).collect()
     }
 
@@ -138,6 +157,7 @@ impl Check {
             kind: run.kind,
             series: Vec::new(),
             last: None,
+            packets: None,
         }
     }
 

@@ -4,6 +4,7 @@ use opentelemetry::KeyValue;
 use opentelemetry_sdk::error::{OTelSdkError, OTelSdkResult};
 use opentelemetry_sdk::metrics::Temporality;
 use opentelemetry_sdk::metrics::data::{AggregatedMetrics, MetricData, ResourceMetrics};
+use probity_proto::v1::PacketCounts;
 
 use super::*;
 
@@ -28,6 +29,9 @@ impl PushMetricExporter for Exporter {
             };
             match metric.data() {
                 AggregatedMetrics::U64(MetricData::Sum(sum)) => {
+                    sum.data_points().for_each(|p| add(&mut p.attributes(), &p.value()));
+                }
+                AggregatedMetrics::F64(MetricData::Sum(sum)) => {
                     sum.data_points().for_each(|p| add(&mut p.attributes(), &p.value()));
                 }
                 AggregatedMetrics::I64(MetricData::Gauge(gauge)) => {
@@ -123,6 +127,29 @@ fn gauges_describe_the_last_run_and_a_missed_run_has_no_duration() {
     metrics.record(Run { outcome, reason, measured: None, ..good("c") });
     let missed = "probity.runs overloaded,c,http,missed,p1 1";
     assert_eq!(exporter.lines(&metrics), [expected[2], expected[3], expected[5], missed]);
+}
+
+#[test]
+fn packets_of_good_and_bad_scheduled_runs_add_up() {
+    let exporter = Exporter::default();
+    let metrics = exporter.start(1);
+    let counts = PacketCounts { sent: 5, received: 4, jitter_sum_us: 3_000, jitter_pairs: 3 };
+    let packets = Some(Packets { counts, round_trip_sum_us: 250_000 });
+
+    metrics.record(Run { packets, ..good("c") });
+    metrics.record(Run { packets, ..bad("c") });
+    metrics.record(Run { packets, assignment: None, ..good("c") });
+
+    let mut lines = exporter.lines(&metrics);
+    lines.retain(|line| line.starts_with("probity.ping."));
+    let expected = [
+        "probity.ping.jitter.pairs c,http,p1 6",
+        "probity.ping.jitter.time c,http,p1 0.006",
+        "probity.ping.packets.received c,http,p1 8",
+        "probity.ping.packets.sent c,http,p1 10",
+        "probity.ping.round_trip.time c,http,p1 0.5",
+    ];
+    assert_eq!(lines, expected);
 }
 
 fn record_outage(metrics: &Metrics) {
