@@ -16,7 +16,7 @@ pub(crate) enum Output {
     Junit,
     /// Markdown; only for the report of a game day, and the review of a change
     Markdown,
-    /// CSV; only for `slo report` and `uptime`
+    /// CSV; only for `slo report`, `uptime` and `history`
     Csv,
     /// One KIND/NAME per line; only for `get`
     Name,

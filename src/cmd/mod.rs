@@ -98,9 +98,12 @@ pub(crate) async fn run(cli: Cli, commit: Option<&str>) -> Outcome {
 /// Refuses the formats of reports for a command that prints none.
 fn check_output(command: &Command, output: Output) -> Result<(), Fail> {
     if output == Output::Csv
-        && !matches!(command, Command::Slo(SloCommand::Report { .. }) | Command::Uptime(_))
+        && !matches!(
+            command,
+            Command::Slo(SloCommand::Report { .. }) | Command::Uptime(_) | Command::History(_)
+        )
     {
-        return Err(Fail::misuse("-o csv is for slo report and uptime"));
+        return Err(Fail::misuse("-o csv is for slo report, uptime and history"));
     }
     let lists_once = matches!(command, Command::Get(args) if !args.watch && !args.export);
     if output == Output::Name && !lists_once {
@@ -141,7 +144,7 @@ async fn run_on_cluster(
         Command::Get(args) => get::get(api, args, format).await,
         Command::Describe(args) => describe::describe(api, args, format).await,
         Command::Zones(args) => zones::show(api, args, format).await,
-        Command::History(args) => history::show(api, args, format).await,
+        Command::History(args) => history::show(api, args, output).await,
         Command::Uptime(args) => uptime::show(api, args, output).await,
         Command::Edit(args) => edit::run(api, args, format).await,
         Command::Delete(args) => delete::run(api, args).await,

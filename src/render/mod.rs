@@ -9,6 +9,7 @@ pub(crate) mod junit;
 pub(crate) mod look_lines;
 pub(crate) mod maintenance_cells;
 pub(crate) mod output;
+pub(crate) mod packet_cells;
 pub(crate) mod review_report;
 pub(crate) mod screen;
 pub(crate) mod slo_words;

@@ -26,7 +26,7 @@ use crate::render::cells::{
 };
 use crate::render::gameday::terminal::report_lines;
 use crate::render::output::{Column, Line, Table, print_err, print_json, print_lines, print_yaml};
-use crate::render::{look_lines, maintenance_cells};
+use crate::render::{look_lines, maintenance_cells, packet_cells};
 use crate::{Fail, Outcome};
 
 /// How many recent events are shown at the end of a description.
@@ -272,6 +272,10 @@ fn probe(item: &Object<Probe>) -> Vec<Line> {
         lines.extend(check.findings.iter().map(|f| Line::from(finding(f)).indented()));
         let probers = Table::of(VOTER_COLUMNS, &check.probers);
         lines.extend(probers.lines().into_iter().map(Line::indented));
+        if !check.packets.is_empty() {
+            let zones = check.packets.iter().map(|(zone, packets)| (zone.as_str(), *packets));
+            lines.extend(packet_cells::table("LAST HOUR", zones).into_iter().map(Line::indented));
+        }
         if let Some(next) = check.probers.iter().filter_map(|voter| voter.next_at).min() {
             let is_due = next <= jiff::Timestamp::now();
             let when = if is_due {

@@ -1,11 +1,12 @@
 //! Converts probes and their checks to the status that the read API shows.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use probity_api as wire;
 use probity_core::account::AccountView;
 use probity_core::alerting::outage::{self, Outage, Story};
 use probity_core::checks::{details, prober_state};
+use probity_core::history::{PacketSums, recent_packets};
 use probity_core::verdict::{self, Finding};
 use probity_core::{State, account, assign, discovery, pair_key, placement, push};
 use probity_proto::lower;
@@ -17,6 +18,7 @@ use crate::fleet::zones::names;
 use crate::health::ProbeHealth;
 use crate::health::evidence;
 use crate::read::convert::{runs, seconds_u, text, time, timestamp, verdict};
+use crate::read::packets::figures;
 
 /// The summary of a probe. It is built by adding the probe's checks one by one.
 pub(crate) struct ProbeSum {
@@ -258,6 +260,7 @@ pub(crate) fn check(
         outage: outage_of(state, c).map(evidence::outage),
         generation: c.generation,
         evaluation: Some(evaluation),
+        packets: packets(state, c),
         nobody: probers.is_empty().then(|| why_nobody(state, c)),
         probers: probers.into_iter().map(voter).collect(),
         findings: verdict::findings(state, &c.check)
@@ -265,6 +268,18 @@ pub(crate) fn check(
             .map(|f| finding(state, c, f))
             .collect(),
     }
+}
+
+/// The packets of the last hour, by zone.
+fn packets(state: &State, c: &CheckRecord) -> BTreeMap<String, wire::Packets> {
+    let mut zones: BTreeMap<String, PacketSums> = BTreeMap::new();
+    for (label, sums) in recent_packets(state, &c.check, 0..i64::MAX) {
+        let mut probers =
+            assign::of_check(state, &c.check).filter_map(|a| state.probers.get(&a.prober));
+        let pool = probers.find(|prober| names::label(prober) == label).and_then(names::pool);
+        zones.entry(pool.unwrap_or(label)).or_default().add_all(&sums);
+    }
+    zones.into_iter().map(|(zone, sums)| (zone, figures(&sums))).collect()
 }
 
 /// The outage of a check that is down. The verdict is tested first, which saves a look-up for each

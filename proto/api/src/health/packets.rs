@@ -28,6 +28,25 @@ pub struct Packets {
 }
 
 impl Packets {
+    /// Combines several times. The counts add up, and each duration is weighted by its count.
+    pub fn total(parts: &[Packets]) -> Packets {
+        let mean = |read: fn(&Packets) -> (Option<f64>, u64)| {
+            let known =
+                parts.iter().map(read).filter_map(|(value, count)| Some((value?, count as f64)));
+            let weight: f64 = known.clone().map(|(_, count)| count).sum();
+            (weight > 0.0).then(|| known.map(|(value, count)| value * count).sum::<f64>() / weight)
+        };
+        Packets {
+            sent: parts.iter().map(|part| part.sent).sum(),
+            received: parts.iter().map(|part| part.received).sum(),
+            p5_seconds: mean(|part| (part.p5_seconds, part.received)),
+            p50_seconds: mean(|part| (part.p50_seconds, part.received)),
+            p95_seconds: mean(|part| (part.p95_seconds, part.received)),
+            jitter_seconds: mean(|part| (part.jitter_seconds, part.jitter_pairs)),
+            jitter_pairs: parts.iter().map(|part| part.jitter_pairs).sum(),
+        }
+    }
+
     /// The number of packets without a reply.
     pub fn lost(&self) -> u64 {
         self.sent.saturating_sub(self.received)
@@ -67,6 +86,22 @@ impl Packets {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn total_weighs_each_part_by_its_packets() {
+        let part = |sent, received, p50_seconds| Packets {
+            sent,
+            received,
+            p50_seconds,
+            ..Packets::default()
+        };
+
+        let total =
+            Packets::total(&[part(90, 90, Some(1.0)), part(100, 10, Some(2.0)), part(10, 0, None)]);
+
+        assert_eq!((total.loss(), total.p50_seconds), (Some(0.5), Some(1.1)));
+        assert_eq!(total.jitter_seconds, None);
+    }
 
     #[test]
     fn loss_is_named_only_if_packets_were_lost() {

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::recent_runs::{FailingPeriod, ZoneRuns};
 use crate::alerting::AlertReach;
 use crate::health::evidence::Outage;
+use crate::health::packets::Packets;
 use crate::health::runs::{Outcome, Outcomes, Run};
 use crate::health::status::Health;
 use crate::read::objects::{Document, Object};
@@ -248,6 +249,9 @@ pub struct Check {
     /// How the failures compare with the threshold.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub evaluation: Option<Evaluation>,
+    /// For a ping: the packets of the last hour, by zone. The probers of `up` are one zone.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub packets: BTreeMap<String, Packets>,
 }
 
 /// The numbers behind a verdict, such as "1 of 3 zones fails, and 2 are needed".

@@ -1,0 +1,25 @@
+//! The columns that show the figures of pings in tables.
+
+use probity_api::Packets;
+
+use super::cells::{cell, optional};
+use super::output::{Column, Line, Table};
+
+const COLUMNS: &[Column<Packets>] = &[
+    ("LOSS", |packets| optional(&packets.loss_percent())),
+    ("LOST", |packets| format!("{} of {}", packets.lost(), packets.sent)),
+    ("MEDIAN", |packets| optional(&packets.round_trip_words())),
+    ("P5 TO P95", |packets| optional(&packets.spread_words())),
+    ("JITTER", |packets| optional(&packets.jitter_words())),
+];
+
+/// A table with one row for each zone. `title` is the header of the column of zones.
+pub(crate) fn table<'a>(title: &str, zones: impl Iterator<Item = (&'a str, Packets)>) -> Vec<Line> {
+    let mut headers = vec![title];
+    headers.extend(COLUMNS.iter().map(|(header, _)| *header));
+    let mut table = Table::new(&headers);
+    for (zone, packets) in zones {
+        table.row([cell(zone)].into_iter().chain(COLUMNS.iter().map(|(_, read)| read(&packets))));
+    }
+    table.lines()
+}
