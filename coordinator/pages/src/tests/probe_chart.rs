@@ -1,7 +1,7 @@
 //! Tests of the top of a probe's page. They read the times back from the drawing.
 
 use jiff::Timestamp;
-use probity_api::{DownPeriod, History, OutageGap, Series};
+use probity_api::{DownPeriod, History, OutageGap, Packets, Series};
 use serde_json::{Value, json};
 
 use super::charts::assert_has;
@@ -91,6 +91,37 @@ fn failed_run_without_a_known_time_marks_its_bucket_and_is_not_an_outage() {
 
     assert_covers(&drawn(&shown, "r-mixed"), 0.0, 300.0);
     assert!(drawn(&shown, "band outage").is_empty());
+}
+
+/// The page of a ping that has sent 100 packets in each bucket, and lost some in the fifth.
+fn ping_page(lost: u64) -> String {
+    let mut shown = view(json!([]), [0; 7], Vec::new());
+    let step = |lost: u64| Packets {
+        sent: 100,
+        received: 100 - lost,
+        p5_seconds: Some(0.007),
+        p50_seconds: Some(0.008),
+        p95_seconds: Some(0.012),
+        ..Packets::default()
+    };
+    shown.chosen.zones[0].packets = [0, 0, 0, 0, lost, 0, 0].map(step).into();
+    probe(&site(), &shown)
+}
+
+#[test]
+fn ping_shows_its_median_its_spread_and_the_loss_of_all_its_packets() {
+    let page = ping_page(35);
+
+    assert_has(&page, &["Round trips", "class=\"spread z0\"", "8.0", "Packets fra: 5 % loss"]);
+    assert!(!page.contains("No packet was lost"));
+}
+
+#[test]
+fn ping_without_loss_says_so_and_has_no_lane_for_it() {
+    let page = ping_page(0);
+
+    assert_has(&page, &["No packet was lost."]);
+    assert!(!page.contains("% loss"));
 }
 
 #[test]

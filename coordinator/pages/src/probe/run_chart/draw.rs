@@ -7,6 +7,7 @@ use probity_proto::text::shorten;
 
 use super::bands::{Band, Extent, collect_bands};
 use super::lanes::{Lane, collect_lanes};
+use super::pings::loss_lanes;
 use super::source::Source;
 use crate::ui::charts::{
     Axis, Label, Level, Plot, Shown, labels, lane, pc, readout, round_top, seconds,
@@ -43,7 +44,7 @@ pub(crate) fn run_chart(site: &Site, source: &Source<'_>, events: &[Event]) -> H
     axis.add_events(&others, now);
     let mut lanes = collect_lanes(site, source, &edges, &bands);
     let left_out = lanes.len().saturating_sub(ZONES_MAX);
-    lanes.sort_by_key(|lane| count_failed(lane) == 0);
+    lanes.sort_by_key(|lane| (count_failed(lane) == 0, lane.pings.total.lost() == 0));
     lanes.truncate(ZONES_MAX);
     lanes.sort_by_key(|lane| lane.zone);
     let words = Vec::from_iter(bands.iter().map(|band| label(&axis, source.history, band, now)));
@@ -53,10 +54,19 @@ pub(crate) fn run_chart(site: &Site, source: &Source<'_>, events: &[Event]) -> H
     let drawn = html! {
         @if !bands.is_empty() { (lane(&html! {}, &words, &html! {})) }
         (latency(&lanes, edges.len() - 1))
+        (loss(&lanes))
         @for zone in &lanes { (bars(&axis, zone)) }
     };
     html! {
         (axis.draw(now, "zoom lead", &drawn))
+        @if has_pings(&lanes) {
+            p.note {
+                "A line is the median round trip, and its band has 90\u{a0}% of the replies."
+                @if left_out == 0 && lanes.iter().all(|zone| zone.pings.total.lost() == 0) {
+                    " No packet was lost."
+                }
+            }
+        }
         @if left_out > 0 { p.note { "Not shown: " (count(left_out as u64, "more zone")) "." } }
     }
 }
@@ -90,8 +100,22 @@ fn label(axis: &Axis, history: &History, band: &Band<'_>, now: Now<'_>) -> Label
     Label { at, text, is_centred: false }
 }
 
+fn has_pings(lanes: &[Lane<'_>]) -> bool {
+    lanes.iter().any(|zone| zone.pings.total.sent > 0)
+}
+
+fn loss(lanes: &[Lane<'_>]) -> Html {
+    let zones = lanes.iter().enumerate().map(|(index, zone)| {
+        (text(&shorten(zone.zone, NAME_CHARS_MAX)), colour(index), &zone.pings)
+    });
+    loss_lanes(&Vec::from_iter(zones))
+}
+
 fn latency(lanes: &[Lane<'_>], steps: usize) -> Html {
-    let all = Vec::from_iter(lanes.iter().flat_map(|zone| zone.latencies.iter().copied()));
+    let lows = |zone: &Lane<'_>| zone.pings.values(|packets| packets.p5_seconds);
+    let highs = |zone: &Lane<'_>| zone.pings.values(|packets| packets.p95_seconds);
+    let mut all = Vec::from_iter(lanes.iter().flat_map(|zone| zone.latencies.iter().copied()));
+    all.extend(lanes.iter().flat_map(highs));
     if all.iter().all(Option::is_none) {
         return html! {};
     }
@@ -99,6 +123,9 @@ fn latency(lanes: &[Lane<'_>], steps: usize) -> Html {
     let grid = [0.0, plot.top / 2.0, plot.top];
     let lines = html! {
         @for (index, zone) in lanes.iter().enumerate() {
+            @if !zone.pings.cells.is_empty() {
+                (plot.spread(&lows(zone), &highs(zone), &colour(index)))
+            }
             (plot.line(&zone.latencies, &colour(index)))
         }
     };
@@ -115,7 +142,8 @@ fn latency(lanes: &[Lane<'_>], steps: usize) -> Html {
         }
     };
     let grid = grid.map(|value| (value, String::new()));
-    lane(&html! {}, &plot.draw("Latency of successful runs", &grid, &lines, &over), &html! {})
+    let name = if has_pings(lanes) { "Round trips" } else { "Latency of successful runs" };
+    lane(&html! {}, &plot.draw(name, &grid, &lines, &over), &html! {})
 }
 
 fn colour(index: usize) -> String {

@@ -6,6 +6,7 @@ use std::ops::Range;
 use probity_api::{Check, History, RecentRun, RunOrigin, RunOutcome, Series};
 
 use super::bands::{Band, Extent};
+use super::pings::Pings;
 use super::source::{MARGIN_S, Source};
 use crate::ui::charts::{Level, Tally, seconds};
 use crate::ui::shell::Site;
@@ -16,8 +17,9 @@ pub(super) struct Lane<'a> {
     pub(super) zone: &'a str,
     /// The bars in the order of drawing, so that a short outage stays visible.
     pub(super) bars: Vec<(Range<f64>, Level)>,
-    /// One value for each cell.
+    /// One value for each cell. For a ping, it is the median round trip.
     pub(super) latencies: Vec<Option<f64>>,
+    pub(super) pings: Pings,
 }
 
 /// A step of the history, without the runs that the series also has.
@@ -65,8 +67,16 @@ pub(super) fn collect_lanes<'a>(
                 cell.latency()
             }
         };
-        let latencies = cells.map(latency).collect();
-        lanes.push(Lane { zone, bars: results.bars(source, edges, bands), latencies });
+        let mut latencies: Vec<Option<f64>> = cells.map(latency).collect();
+        let series = source.history.zones.iter().find(|series| series.zone == zone);
+        let pings = series.map(|series| Pings::of(source, series, edges)).unwrap_or_default();
+        for (value, packets) in latencies.iter_mut().zip(&pings.cells) {
+            // The runs of earlier releases have no packets.
+            if packets.sent > 0 {
+                *value = packets.p50_seconds;
+            }
+        }
+        lanes.push(Lane { zone, bars: results.bars(source, edges, bands), latencies, pings });
     }
     lanes
 }

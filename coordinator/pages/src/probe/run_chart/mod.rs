@@ -7,6 +7,7 @@
 mod bands;
 mod draw;
 mod lanes;
+mod pings;
 mod source;
 
 pub(crate) use draw::run_chart;

@@ -109,11 +109,15 @@ impl Plot {
         1.0 - (value / self.top).clamp(0.0, 1.0)
     }
 
+    fn path_y(&self, value: Option<f64>) -> i32 {
+        (self.y(value.unwrap_or(0.0)) * 200.0).round() as i32
+    }
+
     /// The SVG path of the values in `range`, with a point in the middle of each step. The path
     /// extends to the outer edges of the first and last step, so that even a single value is
     /// visible.
     fn path(&self, values: &[Option<f64>], range: &Range<usize>) -> String {
-        let y = |x: usize| (self.y(values[x].unwrap_or(0.0)) * 200.0).round() as i32;
+        let y = |x: usize| self.path_y(values[x]);
         let rest = range.clone().skip(1).map(|x| format!("l2 {}", y(x) - y(x - 1)));
         format!("M{} {}h1{}h1", 2 * range.start, y(range.start), rest.collect::<String>())
     }
@@ -127,6 +131,16 @@ impl Plot {
     pub(crate) fn area(&self, values: &[Option<f64>], class: &str) -> Html {
         let closed = |r: Range<usize>| format!("{}V200H{}z", self.path(values, &r), 2 * r.start);
         html! { path.area.(class) d=(stretches(values, true).map(closed).collect::<String>()) {} }
+    }
+
+    /// The area between two lines of equal length.
+    pub(crate) fn spread(&self, lows: &[Option<f64>], highs: &[Option<f64>], class: &str) -> Html {
+        let y = |x: usize| self.path_y(lows[x]);
+        let closed = |r: Range<usize>| {
+            let back = (r.start..r.end - 1).rev().map(|x| format!("l-2 {}", y(x) - y(x + 1)));
+            format!("{}V{}h-1{}h-1z", self.path(highs, &r), y(r.end - 1), back.collect::<String>())
+        };
+        html! { path.spread.(class) d=(stretches(highs, true).map(closed).collect::<String>()) {} }
     }
 
     /// Draws the chart as SVG, in three layers from back to front:
@@ -174,6 +188,13 @@ mod tests {
         let plot = Plot { steps: 4, shown: Shown::default(), top: 10.0, height: 50 };
         let drawn = plot.line(&[Some(0.0), Some(5.0), None, Some(99.0)], "l1").into_string();
         assert!(drawn.contains("d=\"M0 200h1l2 -100h1M6 0h1h1\""), "{drawn}");
+    }
+
+    #[test]
+    fn spread_follows_the_upper_line_and_returns_on_the_lower_one() {
+        let plot = Plot { steps: 2, shown: Shown::default(), top: 10.0, height: 50 };
+        let drawn = plot.spread(&[Some(1.0), Some(2.0)], &[Some(5.0); 2], "z0").into_string();
+        assert!(drawn.contains("d=\"M0 100h1l2 0h1V160h-1l-2 20h-1z\""), "{drawn}");
     }
 
     #[test]
