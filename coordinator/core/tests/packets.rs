@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 
 use probity_core::history::{self, PacketSums, Piece, Selection, Tier};
-use probity_core::{LAST_RELEASE_VERSION, assign};
+use probity_core::{LAST_RELEASE_VERSION, assign, has_older_jitter_limit};
+use probity_proto::v1::check_kind::Kind;
+use probity_proto::v1::command::Op;
+use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
 use crate::common::*;
@@ -156,4 +159,34 @@ fn nothing_is_stored_for_other_probes_or_before_the_upgrade() {
         assert_eq!(world.state.open_history.get(LINK).expect("a history").packets, None);
         assert_eq!(world.open(LINK, "p0").expect("it runs").counted_packets, None);
     }
+}
+
+fn ping(name: &str, max_jitter_us: u64) -> Resource {
+    let mut ping = probe(name, HOUR);
+    let Some(Spec::Probe(spec)) = &mut ping.spec else { panic!("a probe") };
+    let check =
+        IcmpCheck { host: "127.0.0.1".to_owned(), count: 2, max_jitter_us, ..IcmpCheck::default() };
+    spec.kind = Some(CheckKind { kind: Some(Kind::Icmp(check)) });
+    ping
+}
+
+#[test]
+fn jitter_limit_from_before_the_upgrade_is_named_until_an_edit_or_for_two_weeks() {
+    let named = |world: &World| {
+        let older =
+            world.state.resources.iter().filter(|r| has_older_jitter_limit(&world.state, r));
+        Vec::from_iter(older.map(|r| r.name.clone()))
+    };
+    let mut world = World::at_version(LAST_RELEASE_VERSION);
+    world.put(vec![ping("edited", 2_000), ping("kept", 2_000), ping("plain", 0)]);
+    assert_eq!(named(&world), ["edited", "kept"]);
+
+    world.apply(Op::SetClusterVersion(SetClusterVersion { version: 8 }));
+    world.pass(S);
+    world.put(vec![ping("edited", 4_000), ping("new", 2_000)]);
+    assert_eq!(named(&world), ["kept"]);
+
+    world.is_unchecked = true;
+    world.pass(15 * 24 * HOUR);
+    assert!(named(&world).is_empty());
 }

@@ -402,7 +402,7 @@ pub(crate) fn combine(head: Head, overview: Overview, seen: Seen, survey: Survey
     wire::Status {
         probers: o.probers,
         checks: wire::CheckCounts { up, down, unknown, paused, partly_failing, ..status.checks },
-        check_notes: seen.notes,
+        check_notes: seen.notes.into_iter().chain(survey.jitter_note).collect(),
         alerts: o.alert_sum.counts,
         held_alerts: o.alert_sum.first_held,
         notifications: wire::NotificationCounts { undelivered: o.receivers.count_undelivered() },

@@ -7,17 +7,17 @@
 
 use probity_api::{Problem, ZoneGap};
 use probity_coordinator_node::{Live, ProposeError};
-use probity_core::State;
 use probity_core::account::AccountView;
 use probity_core::admission::Change;
 use probity_core::alerting::Unnotified;
 use probity_core::alerting::incidents::dependencies;
 use probity_core::alerting::reach::{self, Answers};
+use probity_core::{State, has_older_jitter_limit};
 use probity_proto::v1::Resource;
 use probity_proto::{ResourceKind, key};
 
 use crate::read::incremental::{StateReader, fold, fold_kind};
-use crate::read::problems::{FirstLines, Found};
+use crate::read::problems::{FirstLines, Found, LISTED_MAX};
 use crate::read::scope::Scope;
 
 /// The parts of the cluster status that are slow to compute, because they read all probes.
@@ -28,6 +28,8 @@ pub struct Survey {
     pub(crate) routing: Vec<Problem>,
     /// The warning about the probes that have no alert for an outage.
     pub(crate) unnotified: Option<String>,
+    /// The note about the probes whose `maxJitter` is from an earlier release.
+    pub(crate) jitter_note: Option<String>,
     /// The zones that checks lack.
     pub(crate) zone_gaps: Vec<ZoneGap>,
     /// The sum of the runs.
@@ -42,6 +44,7 @@ struct Routing {
     unrouted: (FirstLines, Option<String>),
     dead: FirstLines,
     unnotified: Unnotified,
+    older_jitter_limits: Vec<String>,
 }
 
 /// Finds alerts that would reach no receiver, and `Route` resources that match no alert. Returns
@@ -67,7 +70,26 @@ pub(crate) async fn routing_problems(
         line.unrouted = line.unrouted.take().or(last);
     }
     found.first(routing.silent, "problems of routes and alerts that cannot notify anybody");
-    Ok(Survey { routing: found.0, unnotified: routing.unnotified.note(), ..Survey::default() })
+    Ok(Survey {
+        routing: found.0,
+        unnotified: routing.unnotified.note(),
+        jitter_note: jitter_note(&routing.older_jitter_limits),
+        ..Survey::default()
+    })
+}
+
+fn jitter_note(probes: &[String]) -> Option<String> {
+    if probes.is_empty() {
+        return None;
+    }
+    let mut names = probes[..probes.len().min(LISTED_MAX)].join(", ");
+    if probes.len() > LISTED_MAX {
+        names += &format!(" and {} more", probes.len() - LISTED_MAX);
+    }
+    Some(format!(
+        "jitter is measured higher than in 0.7.0: compare the maxJitter of {names} with the \
+         jitter in `probity describe`"
+    ))
 }
 
 impl Routing {
@@ -86,6 +108,7 @@ impl Routing {
             unrouted: Default::default(),
             dead: FirstLines::default(),
             unnotified: Unnotified::default(),
+            older_jitter_limits: Vec::new(),
         }
     }
 
@@ -95,6 +118,9 @@ impl Routing {
         }
         if resource.kind == ResourceKind::Probe {
             self.unnotified.add(state, &Change::default(), resource);
+        }
+        if has_older_jitter_limit(state, resource) {
+            self.older_jitter_limits.push(format!("{}/{}", resource.namespace, resource.name));
         }
         let mut rules = reach::of_resource(state, &Change::default(), resource, &self.answers);
         rules.retain(|rule| !rule.has_only_broken_receivers());

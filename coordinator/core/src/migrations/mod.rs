@@ -9,6 +9,7 @@
 mod episodes;
 mod former_words;
 mod grants;
+pub(crate) mod jitter;
 mod pages;
 mod probers;
 mod ratios;
@@ -133,6 +134,7 @@ pub(crate) fn complete(state: &mut State, before: u32) {
         typed_facts::fill(state);
         revocations::end_tokens_of_names(state);
         grants::keep_stored_uses(state);
+        jitter::date_correction(state);
     }
     revocations::complete(state);
 }

@@ -68,7 +68,8 @@ pub struct Status {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dropped_records: Vec<String>,
     /// Sentences about at most 20 checks that are degraded or recovering, or that fail in a zone
-    /// that does not count. They are not problems of the cluster.
+    /// that does not count, and about limits to check after an upgrade. They are not problems of
+    /// the cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub check_notes: Vec<String>,
     /// A sentence about the probes that have no alert for an outage.
