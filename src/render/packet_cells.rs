@@ -23,3 +23,18 @@ pub(crate) fn table<'a>(title: &str, zones: impl Iterator<Item = (&'a str, Packe
     }
     table.lines()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn zone_without_a_reply_has_a_loss_and_no_round_trip() {
+        let silent = Packets { sent: 40, ..Packets::default() };
+
+        let lines = table("ZONE", [("ams", silent)].into_iter());
+
+        let words = Vec::from_iter(lines[1].as_written().split_whitespace());
+        assert_eq!(words.join(" "), "ams 100 % 40 of 40 - - -");
+    }
+}

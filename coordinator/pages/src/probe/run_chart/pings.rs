@@ -3,10 +3,10 @@
 
 use maud::{Html, html};
 use probity_api::{Packets, Series};
+use probity_proto::packets::loss_text;
 
 use super::source::Source;
 use crate::ui::charts::{Plot, Shown, lane, pc, readout, round_top, seconds};
-use crate::ui::words::percent;
 
 const LOSS_PX: u32 = 36;
 
@@ -51,6 +51,10 @@ impl Pings {
     pub(super) fn values(&self, read: fn(&Packets) -> Option<f64>) -> Vec<Option<f64>> {
         self.cells.iter().map(read).collect()
     }
+}
+
+fn percent(share: f64) -> String {
+    loss_text((share * 1e6).round() as u64, 1_000_000)
 }
 
 /// One lane for each zone with loss, all on one scale. A zone has its name and its colour's class.
