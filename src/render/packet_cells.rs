@@ -1,6 +1,6 @@
 //! The columns that show the figures of pings in tables.
 
-use probity_api::Packets;
+use probity_api::{Check, Packets};
 
 use super::cells::{cell, optional};
 use super::output::{Column, Line, Table};
@@ -22,6 +22,14 @@ pub(crate) fn table<'a>(title: &str, zones: impl Iterator<Item = (&'a str, Packe
         table.row([cell(zone)].into_iter().chain(COLUMNS.iter().map(|(_, read)| read(&packets))));
     }
     table.lines()
+}
+
+/// The table of a check's latest packets. It has no lines if the check is not a ping.
+pub(crate) fn last_hour(check: &Check) -> Vec<Line> {
+    if check.packets.is_empty() {
+        return Vec::new();
+    }
+    table("LAST HOUR", check.packets.iter().map(|(zone, packets)| (zone.as_str(), *packets)))
 }
 
 #[cfg(test)]

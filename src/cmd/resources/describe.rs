@@ -272,10 +272,7 @@ fn probe(item: &Object<Probe>) -> Vec<Line> {
         lines.extend(check.findings.iter().map(|f| Line::from(finding(f)).indented()));
         let probers = Table::of(VOTER_COLUMNS, &check.probers);
         lines.extend(probers.lines().into_iter().map(Line::indented));
-        if !check.packets.is_empty() {
-            let zones = check.packets.iter().map(|(zone, packets)| (zone.as_str(), *packets));
-            lines.extend(packet_cells::table("LAST HOUR", zones).into_iter().map(Line::indented));
-        }
+        lines.extend(packet_cells::last_hour(check).into_iter().map(Line::indented));
         if let Some(next) = check.probers.iter().filter_map(|voter| voter.next_at).min() {
             let is_due = next <= jiff::Timestamp::now();
             let when = if is_due {

@@ -12,7 +12,8 @@ const NOTICE_US: i64 = 14 * DAY_US;
 
 fn has_limit(resource: &Resource) -> bool {
     let Some(Spec::Probe(probe)) = &resource.spec else { return false };
-    matches!(&probe.kind, Some(CheckKind { kind: Some(Kind::Icmp(ping)) }) if ping.max_jitter_us > 0)
+    let Some(CheckKind { kind: Some(Kind::Icmp(ping)) }) = &probe.kind else { return false };
+    ping.max_jitter_us > 0
 }
 
 pub(super) fn date_correction(state: &mut State) {
