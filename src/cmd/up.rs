@@ -455,6 +455,7 @@ impl System {
             coordinators: vec![self.config.local_grpc().to_string()],
             labels: labels.into_iter().collect(),
             faults_only: false,
+            ping_address: self.args.demo.then_some(std::net::Ipv4Addr::LOCALHOST.into()),
             data_dir: self.config.data_dir.join(&name),
             http: Some(http),
             http_names: Vec::new(),

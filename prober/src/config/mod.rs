@@ -3,7 +3,7 @@
 pub(crate) mod scrape_token;
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -16,8 +16,8 @@ use probity_proto::docs::FieldRow;
 use probity_proto::names;
 use probity_rpc::address::AddressPolicy;
 use probity_rpc::config::{
-    ConfigValue, CoordinatorAddress, HostPort, ListenAddress, SecretRef, Size, Time, TlsDir,
-    file_docs,
+    ConfigValue, CoordinatorAddress, HostPort, ListenAddress, PingAddress, SecretRef, Size, Time,
+    TlsDir, file_docs,
 };
 use probity_rpc::config_object;
 use probity_rpc::tls::{TlsFiles, is_loopback};
@@ -47,6 +47,8 @@ pub struct ProberConfig {
     pub labels: BTreeMap<String, String>,
     /// Whether the prober takes only the checks that select it.
     pub faults_only: bool,
+    /// The address at which the other zones of a mesh ping the prober. `None`: the prober finds it.
+    pub ping_address: Option<IpAddr>,
     /// The directory of the store (spool and assignments) and of the fault journal.
     pub data_dir: PathBuf,
     /// The address that serves `/metrics` and `/healthz`.
@@ -122,6 +124,9 @@ config_object! {
         /// Take only the checks whose `placement.selector` matches this prober. Set it on a host
         /// that is there to inject faults, so that it does not vote on other targets.
         faults_only: bool = "false",
+        /// IP address at which the other zones of a mesh ping this host. Behind NAT, set the public
+        /// address.
+        ping_address: Option<PingAddress> => "its address on the route to the coordinators",
         /// Directory of the schedule, the unsent results and the fault journal.
         data_dir: PathBuf,
         /// Addresses that the prober listens on.
@@ -432,6 +437,7 @@ impl File {
             coordinators: self.coordinators.into_iter().map(|address| address.0).collect(),
             labels: self.labels,
             faults_only: self.faults_only,
+            ping_address: self.ping_address.map(|address| address.0),
             data_dir: self.data_dir,
             http: self.listen.map(|l| l.http.0),
             http_names: self.http_names,

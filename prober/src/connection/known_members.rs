@@ -112,7 +112,7 @@ impl KnownMembers {
     }
 }
 
-async fn resolve(address: String) -> Vec<String> {
+pub(super) async fn resolve(address: String) -> Vec<String> {
     match tokio::time::timeout(LOOKUP_TIMEOUT, tokio::net::lookup_host(address)).await {
         Ok(Ok(found)) => found.map(|address| address.to_string()).collect(),
         Ok(Err(_)) | Err(_) => Vec::new(),

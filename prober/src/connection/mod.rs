@@ -3,6 +3,7 @@
 
 mod address_order;
 pub(crate) mod known_members;
+pub(crate) mod own_address;
 pub(crate) mod stream;
 mod tunnels;
 mod vouch;

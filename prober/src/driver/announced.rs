@@ -5,6 +5,7 @@ use probity_chaos::Announcement;
 use probity_proto::v1::*;
 use tokio::sync::watch;
 
+use crate::connection::own_address::Coordinators;
 use crate::kinds::icmp;
 
 /// The capabilities and pods that the prober has announced on the current stream.
@@ -15,15 +16,26 @@ pub(super) struct Announced {
     pods: Vec<Pod>,
     /// A hint that tells the user how to allow pings. Empty if this process may already ping.
     pub(super) ping_hint: String,
+    /// Their route decides the address at which other zones ping this host.
+    pub(super) coordinators: Coordinators,
 }
 
 impl Announced {
-    pub(super) fn new(
+    pub(super) async fn new(
         newest: watch::Receiver<Announcement>,
         of_runner: watch::Receiver<Vec<Capability>>,
+        coordinators: &[String],
     ) -> Announced {
+        let coordinators = Coordinators::resolve(coordinators).await;
         let ping_hint = icmp::Sockets::hint();
-        Announced { newest, of_runner, capabilities: Vec::new(), pods: Vec::new(), ping_hint }
+        Announced {
+            newest,
+            of_runner,
+            capabilities: Vec::new(),
+            pods: Vec::new(),
+            ping_hint,
+            coordinators,
+        }
     }
 
     /// Prepares for a new stream to the leader. Returns the capabilities for the stream's first

@@ -41,6 +41,13 @@ impl Driver {
             detail: probity_os::own_addresses::list(),
             ..Capability::default()
         });
+        let found = || self.announced.coordinators.find_own_address();
+        capabilities.extend(self.config.ping_address.or_else(found).map(|address| Capability {
+            name: probity_proto::mesh::PING_ADDRESS.to_owned(),
+            available: true,
+            detail: address.to_string(),
+            ..Capability::default()
+        }));
         if self.config.faults_only {
             capabilities.push(Capability {
                 name: probity_proto::zone::FAULTS_ONLY.to_owned(),

@@ -246,6 +246,11 @@ text_types! {
         let expected = "expected IP:PORT, for example 127.0.0.1:7600 or [::1]:7600";
         listen_address(text).ok_or_else(|| format!("invalid address {text:?}: {expected}"))
     };
+    /// An IP address without a port.
+    PingAddress(std::net::IpAddr): "ip", |text| {
+        let expected = "expected an IP address, for example 192.0.2.7";
+        text.parse().map_err(|_| format!("invalid address {text:?}: {expected}"))
+    };
     /// The URL of a web server, without a slash at its end.
     WebUrl(String): "url", |text| {
         check_web_url(text)?;

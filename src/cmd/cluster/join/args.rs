@@ -66,6 +66,10 @@ pub(crate) struct JoinArgs {
     /// Allow probes to connect to this host's own addresses
     #[arg(long)]
     pub(crate) allow_loopback: bool,
+    /// IP address at which the other zones of a mesh ping this host [default: its address on the
+    /// route to the server]
+    #[arg(long, value_name = "IP")]
+    pub(crate) ping_address: Option<std::net::IpAddr>,
     /// Also run a coordinator at this address; needs a token from `probity cluster grow`
     #[arg(long, value_name = "HOST[:PORT]", requires = "token")]
     pub(crate) coordinator: Option<String>,

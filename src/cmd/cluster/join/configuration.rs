@@ -51,6 +51,9 @@ pub(super) fn write_prober(
         let lines = Vec::from_iter(args.allow_command.iter().map(ToString::to_string));
         keys["faults"]["commands"] = json!(lines);
     }
+    if let Some(address) = args.ping_address {
+        keys["pingAddress"] = address.to_string().into();
+    }
     keys["allowLoopback"] = args.allow_loopback.into();
     if keys != before {
         write_keys(home, Role::Prober, &keys)?;
