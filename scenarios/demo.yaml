@@ -44,6 +44,15 @@ spec:
   icmp: {}
   alerts: [{downFor: 1m}]
 ---
+apiVersion: probity/v1
+kind: Probe
+metadata: {name: sites}
+spec:
+  targets: {probers: {}}
+  interval: 2s
+  icmp: {count: 4, maxLoss: 99%}
+  alerts: [{lossAbove: 2%, for: 10m, severity: ticket}, {downFor: 2m, severity: ticket}]
+---
 apiVersion: openslo/v1
 kind: SLO
 metadata: {name: shop-availability}

@@ -66,3 +66,25 @@ impl LinkGroup {
             .is_some_and(|other| self.peer.as_ref().is_none_or(|peer| peer == other))
     }
 }
+
+/// The name of the mesh that `probity add --mesh` and the web pages write.
+pub const USUAL_NAME: &str = "sites";
+
+/// The YAML document of a mesh with the usual settings.
+pub fn definition(name: &str) -> String {
+    format!(
+        "\
+apiVersion: probity/v1
+kind: Probe
+metadata: {{name: {name}}}
+spec:
+  targets: {{probers: {{}}}} # each zone pings each other zone
+  interval: 10s
+  timeout: 6s
+  icmp: {{count: 20, maxLoss: 99%}} # a run is bad only without any reply
+  alerts:
+    - {{lossAbove: 2%, for: 10m, severity: ticket}}
+    - {{downFor: 2m, severity: ticket}}
+"
+    )
+}

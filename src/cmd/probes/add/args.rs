@@ -13,14 +13,19 @@ use crate::cmd::probes::probe_args::CheckArgs;
 
 #[derive(Debug, Args)]
 #[command(
-    mut_group("new", |group| group.required(true)),
+    mut_group("new", |group| group.required(true).arg("mesh")),
     after_help = "Examples:\n  probity add https://shop.example.com tcp://db.example.com:5432\n  \
         probity add https://api.example.com --name api --interval 10s -H 'X-Api-Key: KEY'\n  \
-        probity add urls.txt --slo 99.9%\n  probity add --notify https://ntfy.sh/my-secret-topic"
+        probity add urls.txt --slo 99.9%\n  probity add --mesh\n  \
+        probity add --notify https://ntfy.sh/my-secret-topic"
 )]
 pub(crate) struct AddArgs {
     #[command(flatten)]
     pub(crate) new: NewFiles,
+    /// Write a probe with which each zone pings each other zone, and which raises a ticket for a
+    /// lossy or cut link
+    #[arg(long)]
+    pub(crate) mesh: bool,
     /// Directory for the URL of --notify and for credentials [default: that of the running `up`, or
     /// probity-data/secrets]
     #[arg(long, value_name = "DIR", requires = "new")]

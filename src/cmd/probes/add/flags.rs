@@ -15,6 +15,7 @@ use crate::render::output::print_err;
 /// What the user has chosen for all new probes.
 pub(crate) struct Flags {
     pub(super) name: Option<String>,
+    pub(super) wants_mesh: bool,
     interval_us: Option<u64>,
     check: CheckFlags,
 }
@@ -25,8 +26,12 @@ impl Flags {
         if check.options.tls.ca_pem.contains("PRIVATE KEY") {
             return Err(Fail::misuse("--cacert has a private key: expected only certificates"));
         }
-        let flags =
-            Flags { name: args.name.clone().map(String::from), interval_us: args.interval, check };
+        let flags = Flags {
+            name: args.name.clone().map(String::from),
+            wants_mesh: args.mesh,
+            interval_us: args.interval,
+            check,
+        };
         if args.new.targets.is_empty() && !flags.are_defaults() {
             return Err(Fail::misuse("the flags of a probe need a target: add its URL"));
         }

@@ -56,6 +56,8 @@ pub(super) struct Folder {
     names: BTreeSet<String>,
     /// The probes, by the identity of their targets.
     probes: BTreeMap<String, Vec<Known>>,
+    /// A probe whose targets are the links between the zones.
+    pub(super) mesh: Option<Known>,
     /// Whether the probes need secrets that come from flags or URLs.
     pub(super) has_credentials: bool,
     /// The receivers, by their secret URL.
@@ -120,6 +122,9 @@ impl Folder {
     }
 
     fn note_targets(&mut self, probe: &Stored, secrets_dir: &Path, known: &Known) {
+        if probe.is_mesh {
+            self.mesh = Some(known.clone());
+        }
         let read = |name: &str| {
             let text = probity_input::text::read_file(&secrets_dir.join(name), SECRET_BYTES_MAX);
             Some(text.ok()?.trim().to_owned())

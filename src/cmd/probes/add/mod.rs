@@ -214,6 +214,9 @@ pub(crate) async fn write_files(new: &NewFiles, around: &Surroundings<'_>) -> Re
         added.other_receivers = others.cloned().collect();
     }
     added.probes = Planner { folder: &mut folder, new, around }.plan(subjects).await?;
+    if around.flags.as_ref().is_some_and(|flags| flags.wants_mesh) {
+        added.probes.push(AddedProbe::mesh(&mut folder));
+    }
     added.has_credentials = folder.has_credentials;
     folder.write()?;
     Ok(added)

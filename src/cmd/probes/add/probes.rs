@@ -11,6 +11,7 @@ use probity_prober::ProbeContext;
 use probity_prober::kinds::ContextConfig;
 use probity_prober::policy::AddressPolicy;
 use probity_proto::credentials::{Scope, hide};
+use probity_proto::mesh;
 use probity_resources::proposal::{Audience, GUESSED_HTTPS, Options, Sample, Subject, propose};
 use probity_rpc::v1::SourceFile;
 use serde::Serialize;
@@ -62,13 +63,36 @@ pub(crate) struct AddedProbe {
 }
 
 impl AddedProbe {
-    fn existing(Known { name, file }: Known, subject: &Subject) -> AddedProbe {
+    fn existing(known: Known, subject: &Subject) -> AddedProbe {
+        AddedProbe::kept(known, hide(subject.url(), Scope::Urls).into_owned())
+    }
+
+    /// Plans the file of a mesh, unless one exists.
+    pub(super) fn mesh(folder: &mut Folder) -> AddedProbe {
+        let target = "the links between the zones".to_owned();
+        if let Some(known) = folder.mesh.clone() {
+            return AddedProbe::kept(known, target);
+        }
+        let mut name = mesh::USUAL_NAME.to_owned();
+        let mut number = 1;
+        while folder.is_taken(&name) {
+            number += 1;
+            name = format!("{}-{number}", mesh::USUAL_NAME);
+        }
+        let Known { name, file } = folder.plan(&name, mesh::definition(&name));
+        let summary = "each zone pings each other zone; a lossy or cut link raises a ticket";
+        let note =
+            format!("It needs probers in two zones. `probity zones {name}` shows the links.");
+        let (summary, note) = (summary.to_owned(), Some(note));
+        AddedProbe { name, target, file, created: true, up: None, summary, note }
+    }
+
+    fn kept(Known { name, file }: Known, target: String) -> AddedProbe {
         let summary = if file.is_empty() {
             format!("exists already, and stays as it is; `probity delete probe {name}` removes it")
         } else {
             format!("is in {file} already, which stays as it is")
         };
-        let target = hide(subject.url(), Scope::Urls).into_owned();
         AddedProbe { name, target, file, created: false, up: None, summary, note: None }
     }
 }

@@ -25,6 +25,7 @@ pub(crate) struct Stored {
     pub(crate) from_browser: bool,
     /// The targets of a probe.
     pub(crate) targets: Vec<String>,
+    pub(super) is_mesh: bool,
     /// The name of the secret with the URL or the key of a receiver, and the receiver's format.
     pub(super) chat: Option<(String, String)>,
     /// The receivers of a route.
@@ -59,6 +60,7 @@ impl Stored {
         });
         Stored {
             targets: targets.map(str::to_owned).collect(),
+            is_mesh: spec["targets"]["probers"].is_object(),
             chat,
             receivers: Vec::deserialize(&spec["receivers"]).unwrap_or_default(),
             ..Stored::named(document["metadata"]["name"].as_str().unwrap_or_default())
