@@ -48,7 +48,7 @@ pub use fleet::{blindness, placement, push, rows, runner_notes};
 pub use gameday::lanes;
 pub use migrations::jitter::has_older_jitter_limit;
 pub use resources::windows::{Unplanned, unplanned};
-pub use resources::{admission, capacity, discovery, grants, mesh, renames};
+pub use resources::{admission, capacity, discovery, grants, renames};
 pub use state::grants::{Grants, GrantsCopy};
 pub use state::guarded::Guarded;
 pub use state::renaming::shown_name;

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use probity_api::why::AlertStep;
 use probity_api::{HealthState, Object, Probe, Slo, SloUnit};
 use probity_coordinator_api as api;
-use probity_coordinator_api::history::Period;
+use probity_coordinator_api::history::{HistoryOf, Period};
 use probity_coordinator_api::slo::compliance::{self, Asked};
 use probity_core::checks::records_of_probe;
 use probity_pages::{FEW_PROBES, Grouping, Incident, Link, Overview, ProbePage, Search, SloPage};
@@ -119,6 +119,20 @@ async fn read_probe(
     reader.one(namespace, name, query).await
 }
 
+/// Leaves only the check of one target in a probe. Returns whether the probe has that target.
+fn keep_target(probe: &mut Object<Probe>, target: &str) -> bool {
+    let name = format!("{}/{}/{target}", probe.metadata.namespace, probe.metadata.name);
+    let status = &mut probe.status;
+    let Some(check) = status.checks().iter().find(|check| check.check == name).cloned() else {
+        return false;
+    };
+    status.health = check.health.clone();
+    status.target.clone_from(&check.target);
+    status.check_count = 1;
+    status.checks = Some(vec![check]);
+    true
+}
+
 /// A probe without rules of its own pages only through its SLOs. Their list lacks the routing.
 async fn read_slo_rules(reader: &Reader, view: &ProbePage) -> Vec<AlertStep> {
     let mut steps = Vec::new();
@@ -139,7 +153,8 @@ async fn read_slo_rules(reader: &Reader, view: &ProbePage) -> Vec<AlertStep> {
 page!(probe(
     reader, Path((namespace, name)) => Path<(String, String)>, Query(asked) => Query<RangeQuery>
 ) {
-    let probe = read_probe(&reader, &namespace, &name).await?;
+    let mut probe = read_probe(&reader, &namespace, &name).await?;
+    let target = asked.target.clone().filter(|key| keep_target(&mut probe, key));
     let mut spec = probe.spec.clone().unwrap_or_default();
     hidden_fields::hide(ResourceKind::Probe, "spec", &mut spec);
     let definition = serde_saphyr::to_string(&spec).unwrap_or_default();
@@ -153,16 +168,18 @@ page!(probe(
         around: reader.surroundings(&namespace, &name).await?,
         keeps_history: reader.keeps_history,
         zoom: asked.zoom(),
+        target: target.clone(),
         ..ProbePage::default()
     };
     if view.probe.status.health.state == HealthState::Recovering {
         view.episodes = reader.shared_list(&format!("namespace={namespace}&limit=100")).await?;
     }
     view.slo_rules = read_slo_rules(&reader, &view).await;
+    let of = HistoryOf { namespace: namespace.clone(), probe: name.clone(), target };
     let mut began = Timestamp::UNIX_EPOCH;
     if !view.keeps_history {
         let all = Period::newest(90 * 24 * HOUR_S, HOUR_S);
-        view.hours = reader.history(&namespace, &name, all).await?;
+        view.hours = reader.history_of(of.clone(), all).await?;
         view.uptimes = reader.target_uptimes(&view.probe.status).await?;
         began = probity_pages::start_of_data(&view.hours, view.probe.metadata.created_at);
     }
@@ -173,7 +190,7 @@ page!(probe(
         && view.zoom.is_none()
         && view.probe.status.check_count <= TARGETS_WITH_RUNS_MAX;
     if is_live || !view.keeps_history {
-        view.chosen = reader.history(&namespace, &name, period).await?;
+        view.chosen = reader.history_of(of, period).await?;
     }
     Ok(probity_pages::probe(&reader.site, &view))
 });

@@ -40,6 +40,8 @@ pub(super) struct RangeQuery {
     range: String,
     from: Option<u32>,
     to: Option<u32>,
+    /// The key of the only target to show.
+    pub(super) target: Option<String>,
 }
 
 impl RangeQuery {
@@ -85,6 +87,14 @@ impl Reader {
     ) -> Result<History, Problem> {
         let of =
             HistoryOf { namespace: namespace.to_owned(), probe: probe.to_owned(), target: None };
+        self.history_of(of, period).await
+    }
+
+    pub(super) async fn history_of(
+        &self,
+        of: HistoryOf,
+        period: Period,
+    ) -> Result<History, Problem> {
         let _slot = api::slot(&self.scope).await?;
         let mut history =
             histories(&self.shared.node, vec![of], period).await?.pop().unwrap_or_default();

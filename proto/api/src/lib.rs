@@ -22,6 +22,7 @@ mod uptime;
 
 pub use alerting::*;
 pub use fleet::cluster::*;
+pub use fleet::mesh::*;
 pub use fleet::zones::*;
 pub use gameday::drills::*;
 pub use gameday::exploration::*;

@@ -1,16 +1,18 @@
-//! The command `zones`: one table of checks and zones, with trouble first.
+//! The command `zones`: the matrix of each mesh, and one table of checks and zones, with trouble
+//! first.
 
 use std::process::ExitCode;
 
-use probity_api::{ZoneCell, ZoneCondition, ZoneTable};
+use probity_api::{Mesh, ZoneCell, ZoneCondition, ZoneTable};
 use probity_pages::{confined_advice, zones_sentence};
+use probity_proto::text::shell_word;
 use probity_proto::zone;
 
 use crate::Outcome;
 use crate::args::{Format, ZonesArgs};
 use crate::client::api::{Api, encode, print_answer};
 use crate::render::cells::{age, cell, duration, optional};
-use crate::render::output::{Line, Table};
+use crate::render::output::{Line, Table, invoked};
 
 /// This many zones fit a terminal. One more column sums up the others.
 const NARROW_ZONES_MAX: usize = 6;
@@ -27,6 +29,10 @@ pub(crate) async fn show(api: &mut Api, args: ZonesArgs, format: Format) -> Outc
 fn lines(table: &ZoneTable, args: &ZonesArgs, format: Format) -> Vec<Line> {
     let plain = |sentence: String| Line::from(sentence.replace('\u{a0}', " "));
     let mut lines = vec![plain(zones_sentence(table))];
+    for mesh in &table.meshes {
+        lines.push(Line::default());
+        lines.extend(matrix(mesh));
+    }
     if table.rows.is_empty() {
         return lines;
     }
@@ -62,6 +68,39 @@ fn lines(table: &ZoneTable, args: &ZonesArgs, format: Format) -> Vec<Line> {
         lines.push(format!("Page {page} of {pages}: use --page, or filter by words.").into());
     }
     lines.extend(confined_advice(table).map(plain));
+    lines
+}
+
+fn matrix(mesh: &Mesh) -> Vec<Line> {
+    let Mesh { namespace, probe, zones, .. } = mesh;
+    let names = zones.iter().map(|name| zone::shown(name));
+    let mut grid = Table::new(&Vec::from_iter(["FROM \\ TO"].into_iter().chain(names)));
+    for from in zones {
+        let cells = zones.iter().map(|to| match mesh.link(from, to) {
+            Some(link) => {
+                let loss = link.loss().map(|loss| format!("  {loss}")).unwrap_or_default();
+                link.headline() + &loss
+            }
+            None if from == to => "-".to_owned(),
+            None => Mesh::NO_LINK.to_owned(),
+        });
+        grid.row([zone::shown(from).to_owned()].into_iter().chain(cells));
+    }
+    let mut lines = grid.lines();
+    let example = mesh.links.iter().min_by(|a, b| {
+        (a.never_worked, &a.state, b.packets.lost()).cmp(&(
+            b.never_worked,
+            &b.state,
+            a.packets.lost(),
+        ))
+    });
+    let target = shell_word(example.map_or("", |link| &link.target));
+    lines.push(Line::from(format!(
+        "Median round trip and loss of the last {}. One link: {} history {probe} -n {namespace} \
+         --target {target}",
+        age(mesh.since),
+        invoked()
+    )));
     lines
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use probity_api::{AlertTrigger, Health, HealthReason, HealthState};
 use probity_core::alerting::{self, open, outage};
+use probity_core::checks::links;
 use probity_core::checks::zones::view::{self, Condition};
 use probity_core::verdict::{self, Finding};
 use probity_core::{State, history, maintenance};
@@ -49,6 +50,10 @@ pub(crate) fn describe(assessor: &mut Assessor, state: &State, check: &CheckReco
 }
 
 fn add_absence(health: &mut Health, state: &State, check: &CheckRecord) {
+    if links::has_never_worked(check) {
+        health.reason = Some(HealthReason::NeverWorked);
+        return;
+    }
     let is_placed = has_prober(state, check);
     health.reason =
         Some(if is_placed { HealthReason::MissingRuns } else { HealthReason::NoProber });

@@ -1,5 +1,5 @@
 //! The status of a probe, which is that of its worst check. A check that only lacks a role, such as
-//! primary, is left out.
+//! primary, is left out, and so is a link that has never worked.
 
 use probity_api::{Health, HealthReason, HealthState};
 use probity_core::{State, alerting, checks, maintenance};
@@ -34,6 +34,9 @@ pub(crate) fn rank(assessor: &mut Assessor, state: &State, probe: &Resource) -> 
     };
     for check in checks::records_of_probe(state, &probe.namespace, &probe.name) {
         ranked.targets += 1;
+        if checks::links::has_never_worked(check) {
+            continue;
+        }
         let mut own = assessor.observe(state, check);
         if own == HealthState::Down {
             if alerting::is_standby(state, check) {
@@ -74,6 +77,12 @@ impl ProbeHealth {
 
     pub(crate) fn add(&mut self, check: &CheckRecord, own: &Health) {
         if own.reason == Some(HealthReason::Standby) {
+            return;
+        }
+        if own.reason == Some(HealthReason::NeverWorked) {
+            if !self.has_checks {
+                self.worst.reason = Some(HealthReason::NeverWorked);
+            }
             return;
         }
         let worst = &mut self.worst;

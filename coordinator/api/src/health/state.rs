@@ -7,8 +7,8 @@ use probity_coordinator_node::{Live, ProposeError};
 use probity_core::alerting::dependents;
 use probity_core::alerting::open::{self, OpenAlert};
 use probity_core::alerting::outage::{self, Outage, Status};
-use probity_core::checks::prober_state;
 use probity_core::checks::zones::view::Condition;
+use probity_core::checks::{links, prober_state};
 use probity_core::{State, assign, history, maintenance, pair_key, pair_prefix, resource_key};
 use probity_proto::ResourceKind;
 use probity_proto::reason::Class;
@@ -114,6 +114,7 @@ impl Assessor {
     fn without_verdict(&mut self, state: &State, check: &CheckRecord) -> HealthState {
         if state.blind_checks.get(&check.check).is_some()
             || !has_prober(state, check)
+            || links::has_never_worked(check)
             || state.push_checks.get(&check.check).is_some_and(|job| !job.problem.is_empty())
         {
             return HealthState::NoData;

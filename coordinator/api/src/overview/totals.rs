@@ -87,6 +87,9 @@ impl IncrementalRead for Seen {
 
 impl Seen {
     fn look_at(&mut self, state: &State, check: &CheckRecord) {
+        if probity_core::checks::links::has_never_worked(check) {
+            return;
+        }
         // A check that is up must have an assigned prober, so most checks need no search for one.
         let is_watched = check.verdict() == Verdict::Up
             || assign::of_check(state, &check.check).any(|a| a.until_us == 0);

@@ -3,7 +3,7 @@
 //! One pass over the checks ranks and counts them. Only the rows of the requested page are then
 //! built, so the size of an answer does not depend on the number of probes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use probity_api::{Answer, HealthState, ZoneColumn, ZoneRow, ZoneTable};
 use probity_coordinator_node::{Live, ProposeError};
@@ -14,6 +14,7 @@ use probity_proto::ResourceKind;
 use probity_proto::v1::CheckRecord;
 use probity_resources::proposal::Vantage;
 
+use super::mesh_table;
 use crate::fleet::as_of::as_of;
 use crate::fleet::zones::cells::{cell, is_gap};
 use crate::health::{Assessor, describe, doubted_checks};
@@ -25,6 +26,8 @@ use crate::read::scope::Scope;
 
 /// With 16 zones, one read of the state builds 1,600 cells.
 const ROWS_PER_PAGE: usize = 100;
+/// Each mesh has up to 240 links, and takes a read of its own.
+const MESHES_MAX: usize = 10;
 
 /// The part of the table that a reader asks for.
 #[derive(Debug, Default)]
@@ -60,6 +63,8 @@ struct Reading {
     confined: usize,
     columns: BTreeMap<String, ZoneColumn>,
     found: Vec<(Rank, String)>,
+    /// The namespaces and names of the meshes with a matching link.
+    meshes: BTreeSet<(String, String)>,
 }
 
 pub(crate) async fn read(
@@ -73,7 +78,7 @@ pub(crate) async fn read(
         (Reading::begin(state, assessor, scope, query), as_of(state, live))
     };
     let (reading, as_of) = node.read_state("api::zones", begin).await?;
-    let Reading { query, confined, columns, mut found, .. } =
+    let Reading { query, confined, columns, mut found, meshes: names, .. } =
         fold(node, |state| &state.checks, reading, Reading::see).await?;
     found.sort_by_key(|(rank, _)| *rank);
     let up_to = |worst: Rank| found.partition_point(|(rank, _)| *rank <= worst);
@@ -89,9 +94,14 @@ pub(crate) async fn read(
         checks.map(|check| row(&mut assessor, state, check)).collect()
     };
     let rows = node.read_state("api::zones", build).await?;
+    let mut meshes = Vec::new();
+    for (namespace, probe) in names.into_iter().take(MESHES_MAX) {
+        let build = move |state: &State, _: &Live<'_>| mesh_table::build(state, namespace, probe);
+        meshes.push(node.read_state("api::zones", build).await?);
+    }
     let mut zones: Vec<_> = columns.into_iter().map(|(name, c)| ZoneColumn { name, ..c }).collect();
     zones.sort_by_key(|zone| (zone.failing == 0, zone.lacking == 0));
-    let body = ZoneTable { total, failing, incomplete, confined, page, pages, zones, rows };
+    let body = ZoneTable { total, failing, incomplete, confined, page, pages, zones, rows, meshes };
     Ok(Answer { as_of, body })
 }
 
@@ -100,7 +110,16 @@ impl Reading {
         let fleet = view::of_fleet(state);
         let columns = fleet.iter().map(|zone| (zone.to_string(), ZoneColumn::default())).collect();
         let fleet_zones = fleet.len();
-        Reading { assessor, scope, query, fleet_zones, confined: 0, columns, found: Vec::new() }
+        Reading {
+            assessor,
+            scope,
+            query,
+            fleet_zones,
+            confined: 0,
+            columns,
+            found: Vec::new(),
+            meshes: BTreeSet::new(),
+        }
     }
 
     fn matches(&self, state: &State, check: &CheckRecord) -> bool {
@@ -117,6 +136,10 @@ impl Reading {
 
     fn see(&mut self, state: &State, _: &Live<'_>, check: &CheckRecord) {
         if !self.matches(state, check) {
+            return;
+        }
+        if checks::links::of(check).is_some() {
+            self.meshes.insert((check.namespace.clone(), check.probe.clone()));
             return;
         }
         let zones = history::current_zones(state, check);

@@ -115,8 +115,10 @@ impl ProbeSum {
         if running == 0 && self.nobody.is_none() {
             self.nobody = Some(why_nobody(state, c));
         }
-        let own = (c.verdict(), c.verdict_since_us);
-        self.worst = self.worst.into_iter().chain([own]).max_by_key(severity);
+        if health.reason != Some(wire::HealthReason::NeverWorked) {
+            let own = (c.verdict(), c.verdict_since_us);
+            self.worst = self.worst.into_iter().chain([own]).max_by_key(severity);
+        }
         if c.verdict() == Verdict::Down {
             self.story.add(outage::of_down(state, &c.check).unwrap_or_default());
         }

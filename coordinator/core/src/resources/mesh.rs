@@ -16,7 +16,7 @@ use crate::ranking;
 use crate::state::State;
 
 /// The selected probers of each zone.
-pub type Members<'a> = BTreeMap<&'a str, Vec<&'a ProberRecord>>;
+type Members<'a> = BTreeMap<&'a str, Vec<&'a ProberRecord>>;
 
 /// Gives a new mesh its record, and asks for the links of a changed one.
 pub(super) fn follow_resource(state: &mut State, namespace: &str, probe: &str) {
@@ -59,7 +59,7 @@ fn find_spec<'a>(state: &'a State, namespace: &str, probe: &str) -> Option<&'a P
 }
 
 /// The probers that a mesh selects, whether they are alive or not.
-pub fn members<'a>(state: &'a State, spec: &ProbeSpec) -> Members<'a> {
+fn members<'a>(state: &'a State, spec: &ProbeSpec) -> Members<'a> {
     let placement = spec.placement.clone().unwrap_or_default();
     let mut members = Members::new();
     for prober in state.probers.iter() {

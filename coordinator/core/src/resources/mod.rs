@@ -9,7 +9,7 @@ pub(crate) mod check_sync;
 mod difference;
 pub mod discovery;
 pub mod grants;
-pub mod mesh;
+pub(crate) mod mesh;
 mod moved_windows;
 pub(crate) mod objective_sync;
 mod past_windows;

@@ -6,6 +6,7 @@ use probity_api::{
 };
 use probity_proto::zone::{self, ZONES_MAX};
 
+use super::mesh;
 use crate::health::alert_handling::Handling;
 use crate::health::status_badge::status_mark;
 use crate::ui::marks::{mark, with_commands};
@@ -16,6 +17,15 @@ use crate::ui::words::{between, count, duration, names, optional, text, thousand
 
 /// Sums up the table, for the page and for the terminal.
 pub fn zones_sentence(table: &ZoneTable) -> String {
+    match mesh::describe_trouble(&table.meshes) {
+        Some(links) if table.failing == 0 => links,
+        Some(links) => format!("{} {links}", describe_checks(table)),
+        None if table.total == 0 && !table.meshes.is_empty() => "No link is failing.".to_owned(),
+        None => describe_checks(table),
+    }
+}
+
+fn describe_checks(table: &ZoneTable) -> String {
     let all = count(table.total as u64, "check");
     let part = |number: usize, verb: &str| {
         format!(
@@ -52,13 +62,14 @@ pub fn confined_advice(table: &ZoneTable) -> Option<String> {
 pub fn zones(site: &Site, table: &ZoneTable, alerts: &List<Alert>, words: &str) -> String {
     let tones = alerts.items.iter().map(|alert| Handling::of(&alert.status).tone());
     let tone = match (table.failing, table.incomplete) {
-        (0, 0) => Tone::Fine,
+        (0, 0) if mesh::describe_trouble(&table.meshes).is_none() => Tone::Fine,
         (0, _) => Tone::Finding,
         _ => tones.fold(Tone::Finding, Tone::max),
     };
     let head = Head::new(Section::Overview, tone, "zones", zones_sentence(table));
     let main = html! {
         (filter("checks", words, table.total))
+        div { @for one in &table.meshes { (mesh::matrix(one, site.now())) } }
         @if !table.rows.is_empty() {
             div #zones .by-zone role="region" aria-label="Checks by zone" tabindex="0" {
                 (grid(table, site.now()))
@@ -70,6 +81,9 @@ pub fn zones(site: &Site, table: &ZoneTable, alerts: &List<Alert>, words: &str) 
         }
         @if let Some(advice) = confined_advice(table) { p.note { (with_commands(&advice)) } }
         (pager(words, table.page, table.pages))
+        @if table.meshes.is_empty() && words.is_empty() && table.zones.len() > 1 {
+            (mesh::offer(site))
+        }
     };
     document(site, &head, &main)
 }

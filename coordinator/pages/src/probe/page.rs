@@ -8,8 +8,8 @@ use jiff::Timestamp;
 use maud::{Html, html};
 use probity_api::why::{AlertStep, Topic, Why};
 use probity_api::{
-    Alert, Check, Episode, FactKind, Health, HealthState, History, List, Object, Outcome, Probe,
-    Slo,
+    Alert, Check, Episode, FactKind, Health, HealthState, History, List, Metadata, Object, Outcome,
+    Probe, Slo,
 };
 use probity_proto::alert_source::AlertSource;
 use probity_proto::text::{printable, printable_lines};
@@ -32,7 +32,7 @@ use crate::ui::blocks::fold;
 use crate::ui::charts::{seconds, start_of_data};
 use crate::ui::fields::result_area;
 use crate::ui::marks::ticks;
-use crate::ui::shell::{Head, Section, Site, Tone, document, incident_path, slo_path};
+use crate::ui::shell::{Head, Section, Site, Tone, document, incident_path, slo_path, target_path};
 use crate::ui::surroundings::Surroundings;
 use crate::ui::times::{Now, ago, moment};
 use crate::ui::words::{between, capitalized, count, duration, optional, text, thousands};
@@ -45,6 +45,8 @@ pub use super::targets::{TargetUptime, shown_targets};
 pub struct ProbePage {
     /// The probe.
     pub probe: Object<Probe>,
+    /// The key of the only target that the page shows. `probe` then has only its check.
+    pub target: Option<String>,
     /// Its definition, as YAML.
     pub definition: String,
     /// Where it is changed.
@@ -226,6 +228,9 @@ fn chart(site: &Site, view: &ProbePage) -> Html {
         Some((from, to)) => seconds(from)..seconds(to.min(now.at)),
         None => seconds(now.at) - 60.0 * minutes as f64..seconds(now.at),
     };
+    let Metadata { namespace, name, .. } = &view.probe.metadata;
+    let of_target = view.target.as_ref().map(|key| target_path(namespace, name, key) + "&");
+    let query = of_target.unwrap_or_else(|| "?".to_owned());
     let pauses = view.around.events.iter().filter(|event| event.is_pause);
     let source = Source {
         pauses: pauses.map(|e| seconds(e.from)..e.to.map_or(f64::INFINITY, seconds)).collect(),
@@ -247,7 +252,7 @@ fn chart(site: &Site, view: &ProbePage) -> Html {
             }
             span.by role="group" aria-label="Range" {
                 @for (word, ..) in RANGES {
-                    a href={ "?range=" (word) }
+                    a href={ (query) "range=" (word) }
                         aria-current=[(word == view.range).then_some("true")] { (word) }
                 }
             }
@@ -287,7 +292,10 @@ fn status_detail(probe: &Probe, health: &Health, now: Now<'_>) -> String {
 fn head(site: &Site, view: &ProbePage) -> Head {
     let now = site.now();
     let probe = &view.probe.status;
-    let name = printable(view.probe.metadata.shown_name()).into_owned();
+    let mut name = printable(view.probe.metadata.shown_name()).into_owned();
+    if let Some(key) = &view.target {
+        name += &format!(" ({})", printable(key));
+    }
     let alert = view.alert().map(Handling::of);
     let health = &probe.health;
     let mut tone = alert.as_ref().map_or(Tone::Fine, Handling::tone);

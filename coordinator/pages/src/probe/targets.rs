@@ -5,12 +5,14 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use maud::{Html, html};
 use probity_api::{Check, HealthReason, HealthState, Probe};
+use probity_proto::check::CheckName;
 use probity_proto::credentials::hide_in_label;
 
 use super::run_details::{newest_bad, reach};
 use crate::health::outage_words::state_age;
 use crate::health::status_badge::status_mark;
 use crate::ui::marks::{Mark, mark};
+use crate::ui::shell::target_path;
 use crate::ui::times::Now;
 use crate::ui::words::{optional, percent, text, thousands};
 
@@ -75,7 +77,18 @@ fn row(kind: &str, check: &Check, uptime: Option<&TargetUptime>, now: Now<'_>) -
     let name = hide_in_label(&check.check).into_owned();
     html! {
         tr {
-            td { (mark(check_mark(check))) (text(&check.target)) }
+            td {
+                (mark(check_mark(check)))
+                @match CheckName::parse(&name) {
+                    Some(CheckName { namespace, probe, target }) => {
+                        a href=(target_path(namespace, probe, target)) { (text(&check.target)) }
+                        @if kind == "icmp" && target != check.target {
+                            " " small { (text(target)) }
+                        }
+                    }
+                    None => (text(&check.target)),
+                }
+            }
             td.nw { (optional(&state_age(&check.health, now))) }
             @for (id, label, share) in [("day", "24 h", day), ("month", "30 days", month)] {
                 td.nw id={ (id) "/" (name) } data-l=(label) data-keep[uptime.is_none()] {

@@ -117,6 +117,12 @@ pub(crate) fn probe_path(namespace: &str, name: &str) -> String {
     format!("/probes/{namespace}/{name}")
 }
 
+/// The page of a probe, for only one of its targets.
+pub(crate) fn target_path(namespace: &str, probe: &str, key: &str) -> String {
+    let key = percent_encoding::utf8_percent_encode(key, super::search::ENCODED);
+    format!("{}?target={key}", probe_path(namespace, probe))
+}
+
 pub(crate) fn slo_path(slo: &Metadata) -> String {
     format!("/slos/{}/{}", slo.namespace, slo.name)
 }

@@ -4,6 +4,7 @@ use jiff::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::mesh::Mesh;
 use crate::health::runs::Outcome;
 use crate::health::status::HealthState;
 use crate::probe::probes::{Verdict, Voter};
@@ -30,6 +31,9 @@ pub struct ZoneTable {
     pub zones: Vec<ZoneColumn>,
     /// The checks of this page, trouble first.
     pub rows: Vec<ZoneRow>,
+    /// The first 10 meshes with a matching link. Their links are not among the checks above.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub meshes: Vec<Mesh>,
 }
 
 /// One zone in the table.

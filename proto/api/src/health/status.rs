@@ -99,6 +99,8 @@ words! {
         Edited = "edited",
         /// Another target has the role that the probe tests, such as primary.
         Standby = "standby",
+        /// No run over this link of a mesh has ever succeeded, as towards a zone behind NAT.
+        NeverWorked = "never worked",
         /// No prober runs the check.
         NoProber = "no prober",
         /// The probe has no targets.

@@ -82,3 +82,39 @@ fn label_of_up_stands_for_its_host_unless_another_prober_has_it() {
     }
     assert_eq!(pools_by_label(&state), [("b".to_owned(), "office".to_owned())].into());
 }
+
+#[test]
+fn links_of_a_mesh_are_a_matrix_and_not_rows() {
+    let mut state = State::new();
+    for (from, to, obstacle) in [("ams", "lon", Reason::IcmpNoReply), ("lon", "ams", Reason::Good)]
+    {
+        let link = MeshLink { from: from.to_owned(), to: to.to_owned() };
+        let zone = ZoneRecord {
+            name: from.to_owned(),
+            is_placed: true,
+            obstacle: obstacle as i32,
+            ..ZoneRecord::default()
+        };
+        state.checks.put(CheckRecord {
+            check: format!("net/sites/{}", link.key()),
+            namespace: "net".to_owned(),
+            probe: "sites".to_owned(),
+            target_key: link.key(),
+            zones: Some(Box::new(CheckZones {
+                all: vec![zone],
+                link: Some(Box::new(link)),
+                ..CheckZones::default()
+            })),
+            ..CheckRecord::default()
+        });
+    }
+    let fleet = FixedState::of(state);
+
+    let table = read(&fleet, "zones", "viewer");
+
+    assert_eq!(table["total"], 0);
+    let mesh = &table["meshes"][0];
+    assert_eq!(mesh["zones"], serde_json::json!(["ams", "lon"]));
+    assert_eq!([0, 1].map(|link| mesh["links"][link]["neverWorked"] == true), [true, false]);
+    assert_eq!(read(&fleet, "zones", "viewer:shop")["meshes"], Value::Null);
+}

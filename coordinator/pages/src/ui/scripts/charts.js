@@ -72,7 +72,11 @@
     point({ axis, place });
     if (Math.abs(place - start) * boxOf(axis).width < DRAG_MIN_PX) return;
     const ends = [start, place].map(end => Math.round(timeAt(axis, end)));
-    location.search = `?from=${Math.min(...ends)}&to=${Math.max(...ends)}`;
+    const query = new URLSearchParams(location.search);
+    query.delete("range");
+    query.set("from", Math.min(...ends));
+    query.set("to", Math.max(...ends));
+    location.search = query;
   };
 
   addEventListener("pointerdown", follow);
