@@ -24,6 +24,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .boxed(".probity.v1.Command.browser_edit")
         .boxed(".probity.v1.RunDetail.journey")
         .boxed(".probity.v1.ReportRow.look")
+        .boxed(".probity.v1.ReportRow.path")
+        .boxed(".probity.v1.CheckRecord.paths")
         .boxed(".probity.v1.VoterRecord.looks")
         .boxed(".probity.v1.ReportRow.extra_run")
         .boxed(".probity.v1.ExternalAlertsRecord.turn")

@@ -68,6 +68,11 @@ impl LookFinding {
 }
 
 impl SecondLook {
+    /// Whether the look has only found that some of its repeats fail.
+    pub fn finds_share(&self) -> bool {
+        self.finding.as_ref().is_some_and(|found| found.cause() == Cause::Share)
+    }
+
     /// Says what the look has found. The text can repeat what a target sent.
     pub fn sentence(&self) -> Option<String> {
         let found = self.finding.as_ref()?;

@@ -31,6 +31,7 @@ pub mod lower;
 pub mod mesh;
 pub mod names;
 pub mod packets;
+pub mod path;
 pub mod percent;
 pub mod probe_kind;
 pub mod reason;

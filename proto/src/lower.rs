@@ -12,7 +12,7 @@ use crate::http_options::RUN_ID;
 use crate::probe_kind::Template;
 use crate::v1::check_kind::Kind;
 use crate::v1::*;
-use crate::{json_text, secret_refs};
+use crate::{json_text, mesh, secret_refs};
 
 /// Limit for how many bytes a text may grow when its `$(...)` placeholders are replaced with their
 /// values.
@@ -99,7 +99,11 @@ type Lookup<'l> = &'l dyn Fn(&str) -> Option<String>;
 /// as `$(target.address)`, are replaced with the target's values. Fails if the target has no value
 /// for a placeholder.
 pub fn check_spec(probe: &ProbeSpec, target: &Target) -> Result<CheckSpec, LowerError> {
-    let kind = resolved_kind(probe, &|name| lookup(target, name))?;
+    let mut kind = resolved_kind(probe, &|name| lookup(target, name))?;
+    if let Some(Kind::Icmp(ping)) = &mut kind.kind {
+        ping.is_link = mesh::is_mesh(probe);
+        ping.locates_loss = ping.is_link;
+    }
     if !probe.secrets.is_empty()
         && secret_refs::of_check(&kind) != secret_refs::of_check(&own_text(probe, target)?)
     {

@@ -149,6 +149,10 @@ impl OpenRow {
         {
             add_packets(row, n, *packets);
         }
+        if let Some(report) = run.path_report.take() {
+            *is_urgent |= report.change.is_some() || report.loss.is_some();
+            row.path.get_or_insert_default().update(*report);
+        }
         if run.started_at_us == 0 && run.message.is_empty() {
             return;
         }
@@ -288,6 +292,9 @@ pub(crate) fn merge(row: &mut ReportRow, next: &ReportRow) {
     if next.look.is_some() {
         row.look.clone_from(&next.look);
     }
+    if let Some(report) = next.path.as_deref() {
+        row.path.get_or_insert_default().update(report.clone());
+    }
     row.clock_error_us = row.clock_error_us.max(next.clock_error_us);
     if !next.details.is_empty() {
         row.http_status = next.http_status;
@@ -321,6 +328,7 @@ pub(crate) fn without_content(row: &ReportRow) -> ReportRow {
         http_status: 0,
         retried: 0,
         look: None,
+        path: None,
         extra_run: None,
         game_day_runs: Vec::new(),
         game_day_good_at_us: 0,

@@ -94,4 +94,6 @@ pub struct RunDone {
     /// The packets of a ping. Rows have them only for planned runs: extra runs follow failures, so
     /// their packets would overstate the loss.
     pub packets: Option<Box<RunPackets>>,
+    /// With a planned run: news about the network path of its check.
+    pub path_report: Option<Box<PathReport>>,
 }

@@ -18,6 +18,8 @@ pub struct Trail {
     pub(crate) fell_back: bool,
     /// The size of a full packet on the last connection, if the run has opened that with TCP.
     pub(crate) tcp_packet_bytes: Option<u32>,
+    /// The TTL of the first reply to a ping, if the system tells it.
+    pub(crate) reply_ttl: Option<u8>,
     /// The status of the last response, or 0.
     pub(crate) http_status: u16,
     /// Whether that response had `Retry-After`.

@@ -2,6 +2,7 @@
 //!
 //! A good outcome does not wake the driver, which collects it when it wakes up anyway.
 
+mod outcome;
 mod threads;
 pub(crate) mod trials;
 
@@ -10,7 +11,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
-use probity_proto::v1::{AssignmentSpec, CheckSpec, FailedAttempt, Reason, SecondLook};
+use probity_proto::v1::{AssignmentSpec, CheckSpec, Reason, SecondLook};
 use probity_session::{RunDone, Session, SlotStart};
 use prost::DecodeError;
 use quick_cache::sync::Cache;
@@ -21,14 +22,16 @@ use tokio_util::task::task_tracker::TaskTrackerToken;
 use crate::config::ProberConfig;
 use crate::copies::Copies;
 use crate::kinds;
+use crate::paths::Paths;
 use crate::run::memory::RUNS_MAX;
-use crate::run::{ContextConfig, Oddity, ProbeContext, RunInfo, RunResult, excerpt};
+use crate::run::{ContextConfig, ProbeContext, RunInfo, RunResult};
 use crate::second_look::scheduler::Looks;
 use crate::selfcheck::per_run::HostNetwork;
 use crate::store::recordings::Recordings;
 use crate::telemetry::health::Health;
 use crate::telemetry::readings::LastRun;
 use crate::telemetry::run_metrics;
+use outcome::outcome_of;
 use threads::{Lanes, Scheduled};
 
 /// Limits the slots that wait for their start, run, or have an uncollected outcome. Runs have the
@@ -113,6 +116,7 @@ struct Shared {
     /// Signals an outcome that is not good, or the end of a look.
     failed: Arc<Notify>,
     looks: Arc<Looks>,
+    paths: Arc<Paths>,
     /// Decoded checks by assignment.
     prepared: Cache<u64, Arc<Prepared>>,
 }
@@ -186,6 +190,7 @@ impl Runs {
         let limiter = session.limiter.clone();
         let shared = Shared {
             looks: Looks::new(context.clone(), health.clone(), failed.clone(), limiter),
+            paths: Paths::new(context.clone()),
             context,
             network: config.self_check.per_run.then(|| HostNetwork::new(config.self_check.timeout)),
             health,
@@ -226,6 +231,7 @@ impl Runs {
         // Each extra run ends with a change of its order.
         self.shared.health.set_extra_runs(session.extra_runs());
         self.shared.looks.keep_only(session.assignments(), session.assignment_ids());
+        self.shared.paths.keep_only(session.assignment_ids());
         if let Some(metrics) = self.shared.context.otel.metrics() {
             metrics.set_assignments(session.assignment_ids().collect());
         }
@@ -407,7 +413,12 @@ async fn run(
         let is_looked_at = !slot.is_copy
             && slot.n < probity_proto::slots::FIRST_GAME_DAY_N
             && shared.looks.on_run(check, &info, &result);
-        return RunDone { is_looked_at, ..outcome_of(result, started_at_us, lag_us) };
+        let path_report = if slot.is_planned() {
+            shared.paths.on_run(spec.id, check, &result, started_at_us)
+        } else {
+            None
+        };
+        return RunDone { is_looked_at, path_report, ..outcome_of(result, started_at_us, lag_us) };
     }
     if !slot.is_copy {
         let last = LastRun {
@@ -423,46 +434,6 @@ async fn run(
     // The run began when it had left the runner's queue.
     let started_at_us = started_at_us + result.offset.as_micros() as i64;
     outcome_of(result, started_at_us, lag_us)
-}
-
-/// The part of a result that coordinators get.
-pub(crate) fn outcome_of(result: RunResult, started_at_us: i64, lag_us: u64) -> RunDone {
-    let path = result.facts.iter().find(|(name, _)| *name == "icmp.path");
-    RunDone {
-        pause_us: result.trail.pause_us(),
-        response_status: run_metrics::http_status(&result).unwrap_or(0),
-        journey: result.journey,
-        output: excerpt::of_lines(&result.output, probity_proto::runner::OUTPUT_BYTES_MAX),
-        is_warning: [Oddity::CommandWarning, Oddity::DomainEndsSoon]
-            .iter()
-            .any(|oddity| result.oddities.contains(oddity)),
-        http_status: result.http_status,
-        body_excerpt: result.body_excerpt,
-        unnoticing_requests: result.unnoticing_requests,
-        path: path.map(|(_, hops)| hops.clone()).unwrap_or_default(),
-        certificate_expires_s: result.certificate_expires_s.unwrap_or(0),
-        certificates: result.certificates,
-        reason: result.reason,
-        started_at_us,
-        duration_us: result.duration.as_micros() as u64,
-        phases: result.phases,
-        message: result.message,
-        trace_id: result.trace_id,
-        sampled: result.sampled,
-        peer: result.peer,
-        lag_us,
-        failed_attempts: result.failed.into_iter().map(failed_attempt).collect(),
-        is_looked_at: false,
-        packets: result.packets,
-    }
-}
-
-fn failed_attempt(attempt: RunResult) -> FailedAttempt {
-    FailedAttempt {
-        reason: attempt.reason as i32,
-        duration_us: attempt.duration.as_micros() as u64,
-        message: attempt.message,
-    }
 }
 
 /// Guarantees that each slot gets an outcome. If this value is dropped before an outcome was sent,

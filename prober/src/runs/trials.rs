@@ -22,7 +22,8 @@ use crate::kinds;
 use crate::oneshot::look::look;
 use crate::run::body_budget::BodyBudget;
 use crate::run::{ContextConfig, ProbeContext, RunInfo};
-use crate::runs::{context_config, outcome_of};
+use crate::runs::context_config;
+use crate::runs::outcome::outcome_of;
 use crate::store::recordings::Recordings;
 
 const FAILURE_CHARS_MAX: usize = 200;

@@ -1,7 +1,8 @@
 //! Describes ICMP probes: pings, and traces of the network path.
 
 use super::description::{Address, Description, Drill, Facts, Form, Template};
-use crate::v1::{DrillMode, DrillObstacle, IcmpCheck};
+use crate::v1::check_kind::Kind;
+use crate::v1::{CheckSpec, DrillMode, DrillObstacle, IcmpCheck};
 
 impl Description for IcmpCheck {
     fn facts() -> Facts {
@@ -35,7 +36,16 @@ impl Description for IcmpCheck {
 
 impl IcmpCheck {
     /// Whether the check traces the path, and sends no pings of its own.
-    pub(super) fn only_traces(&self) -> bool {
+    pub fn only_traces(&self) -> bool {
         self.trace.as_ref().is_some_and(|trace| trace.alone)
+    }
+}
+
+impl CheckSpec {
+    /// The options of a check whose path is kept, or whose loss is located.
+    pub fn watched_ping(&self) -> Option<&IcmpCheck> {
+        let Kind::Icmp(ping) = self.kind.as_ref()?.kind.as_ref()? else { return None };
+        let is_watched = ping.only_traces() || ping.is_link || ping.locates_loss;
+        (is_watched && !self.invert).then_some(ping)
     }
 }

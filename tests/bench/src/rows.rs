@@ -407,6 +407,7 @@ fn row(
         game_day_runs: Vec::new(),
         game_day_good_at_us: 0,
         packets: Vec::new(),
+        path: None,
         prober: prober.to_owned(),
         spool_id: spool_id.to_owned(),
         sequence,

@@ -6,6 +6,7 @@ mod clusters;
 mod extra_runs;
 mod faults;
 mod packets;
+mod paths;
 mod restarts;
 mod rows;
 mod self_check;

@@ -4,6 +4,7 @@
 mod engines;
 mod flow;
 mod hop;
+mod hop_counter;
 mod interface;
 #[cfg(target_os = "linux")]
 mod linux;
@@ -31,6 +32,7 @@ use crate::run::detour::Detour;
 use crate::run::{Attempt, Failure, Hop, ProbeContext};
 pub(crate) use engines::Sockets;
 pub(crate) use hop::RoutingLoop;
+use hop_counter::HopCounter;
 use interface::{PacketOptions, send_failure};
 use stats::Stats;
 use system::Session;
@@ -93,6 +95,7 @@ async fn run(attempt: &mut Attempt<'_>, check: &IcmpCheck) -> Result<(), Failure
     for (name, value) in stats.facts() {
         attempt.fact(name, value);
     }
+    attempt.trail.reply_ttl = stats.reply_ttl();
     if let Some(mean) = stats.mean() {
         // Use the measured round trips, not the time until this process got the replies.
         attempt.phases.end_with_duration(mean);
@@ -167,9 +170,42 @@ pub(crate) async fn path_of_bad(
 
 /// Traces the path to an address for a second look. Returns no hops if this process may not.
 pub(crate) async fn path_to(context: &ProbeContext, net: &NetOptions, to: SocketAddr) -> Vec<Hop> {
+    trace_briefly(context, net, &IcmpCheck::default(), to, 3).await
+}
+
+/// Traces the path of a ping with one packet for each hop.
+pub(crate) async fn trace_lightly(
+    context: &ProbeContext,
+    net: &NetOptions,
+    ping: &IcmpCheck,
+    to: SocketAddr,
+) -> Vec<Hop> {
+    trace_briefly(context, net, ping, to, 1).await
+}
+
+/// Prepares to send at most `packets` packets like those of `ping` to the hops of its path.
+pub(crate) fn count_hops(
+    context: &ProbeContext,
+    net: &NetOptions,
+    ping: &IcmpCheck,
+    to: SocketAddr,
+    packets: usize,
+) -> Option<HopCounter> {
+    let sending = sending(net, ping, to).ok()?;
+    let engine = context.states.get::<Sockets>().get(to.is_ipv6(), ping.dont_fragment)?;
+    Some(HopCounter::new(engine, sending, ping, to.ip(), packets))
+}
+
+async fn trace_briefly(
+    context: &ProbeContext,
+    net: &NetOptions,
+    ping: &IcmpCheck,
+    to: SocketAddr,
+    queries: u32,
+) -> Vec<Hop> {
     const TIME_MAX: Duration = Duration::from_secs(7);
-    let options = TraceOptions { max_hops: 30, queries: 3, wait_us: 900_000, ..Default::default() };
-    let Ok(sending) = sending(net, &IcmpCheck::default(), to) else { return Vec::new() };
+    let options = TraceOptions { max_hops: 30, queries, wait_us: 900_000, ..Default::default() };
+    let Ok(sending) = sending(net, ping, to) else { return Vec::new() };
     let engine = context.states.get::<Sockets>().get(to.is_ipv6(), false);
     let until = Instant::now() + TIME_MAX;
     path::trace(engine.as_deref(), net, to, &sending, &options, until).await.unwrap_or_default()

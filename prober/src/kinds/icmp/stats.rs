@@ -103,6 +103,10 @@ impl Stats {
         self.packets.iter().filter(|p| p.is_missing()).count() as u64
     }
 
+    pub(super) fn reply_ttl(&self) -> Option<u8> {
+        self.first_stamps?.ttl
+    }
+
     /// The figures for the history and the metrics.
     pub(super) fn measurement(&self) -> RunPackets {
         RunPackets::measure(self.packets.len(), &self.rtts_as_sent_ns())

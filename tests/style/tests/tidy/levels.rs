@@ -11,8 +11,8 @@ const COORDINATOR: &str = "lib fuzz start web grpc secret_uses drafts form_secre
     stored_resources member_group calendar egress parsing http_tls limited_reads \
     revocation_text";
 /// All modules, the highest first.
-const PROBER: &str = "lib fuzz driver runs config oneshot blackbox copies second_look selfcheck \
-    kinds telemetry net run tls secrets connection store error failure";
+const PROBER: &str = "lib fuzz driver runs config oneshot blackbox copies second_look paths \
+    selfcheck kinds telemetry net run tls secrets connection store error failure";
 /// The subjects of the web pages, the highest first.
 const PAGES: &str = "lib tests overview public monthly incident probe gameday alerting slo uptime \
                      fleet health ui";

@@ -77,6 +77,7 @@ pub(super) fn icmp(f: IcmpFields, _: &mut ValidationErrors) -> IcmpCheck {
         no_duplicates: f.no_duplicates,
         no_reordering: f.no_reordering,
         trace: f.trace,
+        ..IcmpCheck::default()
     }
 }
 
