@@ -16,6 +16,7 @@ pub mod links;
 pub mod looks;
 pub(crate) mod older_documents;
 pub mod pace;
+pub mod paths;
 pub mod prober_state;
 pub(crate) mod recency;
 pub mod recent_runs;

@@ -23,7 +23,7 @@ use crate::checks::assign::{self, SlotSpan};
 use crate::checks::details;
 use crate::checks::looks;
 use crate::checks::zones::learning;
-use crate::checks::{pace, recency};
+use crate::checks::{pace, paths, recency};
 use crate::gameday::run_evidence;
 use crate::state::State;
 use crate::state::facts::{Fact, Moment};
@@ -185,6 +185,7 @@ pub(crate) fn count_row(state: &mut State, row: &ReportRow) -> bool {
         assign::update(state, a.id, |a| a.retried += row.retried.min(added));
     }
     details::keep(state, &a, row);
+    paths::keep(state, &a, row);
     if !is_extra_first {
         extra_runs::count(state, row);
     }

@@ -88,6 +88,7 @@ fn put(state: &mut State, fleet: &placement::Fleet, mut new: CheckRecord) {
                 verdict_clock_error_us: old.verdict_clock_error_us,
                 closed: old.closed.clone(),
                 late_runs: old.late_runs.clone(),
+                paths: checks::paths::inherit(&new, old),
                 ..new
             };
         }

@@ -134,4 +134,6 @@ rules! {
     NewCapabilities = 8;
     /// The history counts the packets of pings, and a row with impossible packets is rejected.
     Packets = 8;
+    /// A check keeps its network paths, and a change of a path is an event.
+    Paths = 8;
 }

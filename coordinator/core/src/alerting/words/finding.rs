@@ -1,16 +1,26 @@
 //! Says in one line what the second looks of all probers have found.
 
 use probity_proto::finding::list;
-use probity_proto::v1::{AlertEvidence, EpisodeRecord, Observed};
+use probity_proto::v1::{AlertEvidence, EpisodeRecord, Observed, Reason};
 
-use super::{links, zones};
+use super::{links, paths, zones};
 use crate::alerting::conditions::findings;
 use crate::checks::zones::record;
 use crate::state::State;
 
 /// The finding of an episode whose runs fail now.
 pub(super) fn of(state: &State, episode: &EpisodeRecord, observed: &Observed) -> Option<String> {
-    links::complete_finding(state, episode, sentence(state, observed))
+    let located =
+        if is_partial_loss(observed) { paths::loss_of(state, episode, observed) } else { None };
+    links::complete_finding(state, episode, located.or_else(|| sentence(state, observed)))
+}
+
+/// Whether some packets still arrive, and no look has found a cause of its own.
+fn is_partial_loss(observed: &Observed) -> bool {
+    match findings::common(&observed.looks) {
+        Some((look, _)) => look.finds_share(),
+        None => observed.reasons().next().is_none_or(|reason| reason == Reason::IcmpLoss),
+    }
 }
 
 /// The finding of most probers, with how many have it, and the zones from which the target works.

@@ -19,6 +19,7 @@ mod links;
 mod mark;
 mod overload;
 mod parts;
+pub mod paths;
 mod problem;
 mod receivers;
 mod since;
@@ -213,6 +214,7 @@ fn from_evidence(
     let changed_us = outage::own_start_us(episode).unwrap_or(start_us);
     let (mut facts, rollback) =
         around.map(|c| context::describe(c, changed_us, episode.fired_at_us)).unwrap_or_default();
+    facts.extend(paths::changes(state, episode, observed, start_us, zone));
     if began_us.is_some() {
         let text = since(episode, start_us, outage, story.worse_from_us, state, zone);
         facts.push(FactKind::Since.with(text));
