@@ -10,6 +10,7 @@ pub(crate) mod look_lines;
 pub(crate) mod maintenance_cells;
 pub(crate) mod output;
 pub(crate) mod packet_cells;
+pub(crate) mod path_lines;
 pub(crate) mod review_report;
 pub(crate) mod screen;
 pub(crate) mod slo_words;

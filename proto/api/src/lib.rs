@@ -38,6 +38,7 @@ pub use health::status::*;
 pub use health::triggers::*;
 pub use incident::*;
 pub use monthly::*;
+pub use probe::paths::*;
 pub use probe::probes::*;
 pub use probe::recent_runs::*;
 pub use probe::why;

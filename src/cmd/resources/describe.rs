@@ -26,7 +26,7 @@ use crate::render::cells::{
 };
 use crate::render::gameday::terminal::report_lines;
 use crate::render::output::{Column, Line, Table, print_err, print_json, print_lines, print_yaml};
-use crate::render::{look_lines, maintenance_cells, packet_cells};
+use crate::render::{look_lines, maintenance_cells, packet_cells, path_lines};
 use crate::{Fail, Outcome};
 
 /// How many recent events are shown at the end of a description.
@@ -284,7 +284,7 @@ fn probe(item: &Object<Probe>) -> Vec<Line> {
         }
         lines.extend(sample(check).into_iter().map(Line::from));
         let looks = check.probers.iter().filter_map(|voter| voter.second_look.as_deref());
-        lines.extend(looks.flat_map(look_lines::lines));
+        lines.extend(looks.flat_map(look_lines::lines).chain(path_lines::lines(check)));
     }
     lines
 }

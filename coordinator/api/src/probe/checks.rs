@@ -235,6 +235,7 @@ pub(crate) fn check(
             let assignment = assign::of_check(state, &c.check).find(is_own)?;
             probity_core::checks::looks::present(assignment, voter)
         });
+        let look = look.filter(|look| !super::paths::supersedes(state, c, look));
         let is_running = |a: &&AssignmentRecord| is_own(a) && prober.is_some_and(|p| p.alive);
         let next = assign::of_check(state, &c.check).find(is_running);
         let unheard = || wire::Voter {
@@ -262,6 +263,7 @@ pub(crate) fn check(
         outage: outage_of(state, c).map(evidence::outage),
         generation: c.generation,
         evaluation: Some(evaluation),
+        paths: super::paths::of_check(state, c),
         packets: packets(state, c),
         nobody: probers.is_empty().then(|| why_nobody(state, c)),
         probers: probers.into_iter().map(voter).collect(),

@@ -4,5 +4,6 @@ pub(crate) mod checks;
 pub(crate) mod edits;
 pub(crate) mod evaluation;
 pub(crate) mod latest_runs;
+mod paths;
 pub mod surroundings;
 mod timing;

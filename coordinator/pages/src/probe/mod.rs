@@ -7,6 +7,7 @@ pub(crate) mod job;
 pub(crate) mod job_form;
 pub(crate) mod page;
 mod past;
+mod paths;
 pub(crate) mod problem_summary;
 pub(crate) mod recording;
 mod run_chart;

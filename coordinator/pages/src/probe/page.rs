@@ -19,6 +19,7 @@ use super::editor::ProbeSource;
 use super::figures;
 use super::job;
 use super::past;
+use super::paths;
 use super::run_chart::{Source, run_chart};
 use super::run_details::{newest_bad, newest_bad_runs};
 use super::targets;
@@ -206,6 +207,7 @@ fn details(site: &Site, view: &ProbePage) -> Html {
             @else if !site.is_one_host {
                 (fold("Probers", &probers(probe.checks(), now)))
             }
+            (paths::section(probe.checks(), now))
         }
         div { @if view.slos().next().is_some() { (fold("Error budgets", &budgets(view, now))) } }
         (fold("Definition", &html! { pre { code { (printable_lines(&view.definition)) } } }))
@@ -240,6 +242,7 @@ fn chart(site: &Site, view: &ProbePage) -> Html {
         began: seconds(start_of_data(&view.chosen, view.probe.metadata.created_at)),
         interval_s: view.around.interval_seconds,
     };
+    let events = [paths::marks(source.checks, &source.range), view.around.events.clone()].concat();
     html! {
         div.hh {
             h2 {
@@ -257,7 +260,8 @@ fn chart(site: &Site, view: &ProbePage) -> Html {
                 }
             }
         }
-        (run_chart(site, &source, &view.around.events))
+        (run_chart(site, &source, &events))
+        (paths::legend(source.checks, &source.range, now))
     }
 }
 

@@ -6,6 +6,7 @@ use jiff::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::paths::ZonePath;
 use super::recent_runs::{FailingPeriod, ZoneRuns};
 use crate::alerting::AlertReach;
 use crate::health::evidence::Outage;
@@ -246,6 +247,9 @@ pub struct Check {
     pub probers: Vec<Voter>,
     /// The causes of failures, as the votes reveal them.
     pub findings: Vec<Finding>,
+    /// For a trace probe, a link of a mesh, or a ping with located loss: the path from each zone.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub paths: Vec<ZonePath>,
     /// How the failures compare with the threshold.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub evaluation: Option<Evaluation>,
