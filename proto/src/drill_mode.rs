@@ -14,6 +14,8 @@ pub const CAPABILITY: &str = "probe/drill";
 pub const SLOW_US: u64 = 2_000_000;
 /// In [`DrillMode::PartialErrors`], one of this many consecutive slots of a prober fails.
 pub const PARTIAL_ONE_IN: u64 = 5;
+/// In [`DrillMode::PacketLoss`], one of this many packets is lost on average.
+pub const LOST_ONE_IN: u64 = 20;
 /// A later page is a gap, unless the probe sets its own limit.
 pub const PAGE_WITHIN_US: u64 = 3_600_000_000;
 /// How long a prober keeps a connection without use. Servers commonly close theirs after 60 s.
@@ -26,7 +28,8 @@ pub const RESOLVER_FAILURE: &str = "resolver_failure";
 /// The names of all ways to fail.
 pub fn names() -> Vec<String> {
     let others = [RESOLVER_FAILURE, ONE_ZONE].map(str::to_owned);
-    DrillMode::FAULTS.into_iter().map(DrillMode::label).chain(others).collect()
+    let modes = DrillMode::FAULTS.into_iter().chain([DrillMode::PacketLoss]);
+    modes.map(DrillMode::label).chain(others).collect()
 }
 
 /// Returns the modes that make sense for the kind of a check. A mode with an obstacle cannot be
@@ -108,7 +111,7 @@ fn name_obstacle(spec: &CheckSpec, kind: &Kind) -> Option<DrillObstacle> {
 }
 
 impl DrillMode {
-    /// The modes with a fault, in the order in which reports list them.
+    /// The modes that a prober shows to a copy, in the order in which reports list them.
     pub const FAULTS: [DrillMode; 12] = [
         DrillMode::Refused,
         DrillMode::Hangs,
@@ -178,6 +181,7 @@ impl DrillMode {
             DrillMode::CertificateUntrusted => "certificate untrusted",
             DrillMode::DnsFailure => "DNS fails",
             DrillMode::WrongAddress => "wrong address",
+            DrillMode::PacketLoss => "5 % packet loss",
         }
     }
 

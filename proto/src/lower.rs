@@ -102,7 +102,7 @@ pub fn check_spec(probe: &ProbeSpec, target: &Target) -> Result<CheckSpec, Lower
     let mut kind = resolved_kind(probe, &|name| lookup(target, name))?;
     if let Some(Kind::Icmp(ping)) = &mut kind.kind {
         ping.is_link = mesh::is_mesh(probe);
-        ping.locates_loss = ping.is_link;
+        ping.locates_loss = ping.is_link || probe.alerts.iter().any(ProbeAlert::is_about_loss);
     }
     if !probe.secrets.is_empty()
         && secret_refs::of_check(&kind) != secret_refs::of_check(&own_text(probe, target)?)

@@ -72,6 +72,8 @@ pub const USUAL_NAME: &str = "sites";
 
 /// The YAML document of a mesh with the usual settings.
 pub fn definition(name: &str) -> String {
+    let options = crate::packets::USUAL_OPTIONS;
+    let loss_alert = crate::packets::usual_loss_alert("10m");
     format!(
         "\
 apiVersion: probity/v1
@@ -81,9 +83,9 @@ spec:
   targets: {{probers: {{}}}} # each zone pings each other zone
   interval: 10s
   timeout: 6s
-  icmp: {{count: 20, maxLoss: 99%}} # a run is bad only without any reply
+  {options}
   alerts:
-    - {{lossAbove: 2%, for: 10m, severity: ticket}}
+    - {loss_alert}
     - {{downFor: 2m, severity: ticket}}
 "
     )

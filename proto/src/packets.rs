@@ -4,8 +4,14 @@
 use std::ops::Range;
 
 use crate::percent;
-use crate::v1::{PacketCounts, ReportRow, RunPackets};
+use crate::v1::probe_alert::Condition;
+use crate::v1::{PacketCounts, PacketMeasure, ProbeAlert, ReportRow, RunPackets};
 
+/// The capability of a prober that reports packets. Alerts on them would never fire without it.
+pub const CAPABILITY: &str = "probe/packets";
+/// The `icmp` options of a probe that `add` writes for a host or a mesh.
+pub const USUAL_OPTIONS: &str =
+    "icmp: {count: 20, maxLoss: 99%} # a run is bad only without any reply";
 /// Maximum number of entries in the `packets` of a row.
 pub const ROW_ENTRIES_MAX: usize = 256;
 
@@ -67,12 +73,24 @@ impl RunPackets {
     }
 }
 
+impl ProbeAlert {
+    /// Whether the rule has `lossAbove`.
+    pub fn is_about_loss(&self) -> bool {
+        matches!(self.condition, Some(Condition::Packets(r)) if r.measure() == PacketMeasure::Loss)
+    }
+}
+
 impl ReportRow {
     /// The packets of the runs in `slots`.
     pub fn packets_of(&self, slots: Range<u64>) -> impl Iterator<Item = &RunPackets> {
         let first = self.packets.partition_point(|run| run.n < slots.start);
         self.packets[first..].iter().take_while(move |run| run.n < slots.end)
     }
+}
+
+/// The alert rule that goes with [`USUAL_OPTIONS`]. `window` is a duration such as `10m`.
+pub fn usual_loss_alert(window: &str) -> String {
+    format!("{{lossAbove: 2%, for: {window}, severity: ticket}}")
 }
 
 /// The loss as a percentage: `5.2 %`, `0.04 %`. Only no loss is `0 %`, and only total loss `100 %`.

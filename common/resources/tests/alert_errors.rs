@@ -60,18 +60,21 @@ fn alert_of_a_probe_has_one_condition_that_can_occur() {
         (
             "{severity: page}",
             "spec.alerts[0]: expected exactly one condition (one of downFor, \
-             certificateExpiresWithin, slowerThan, warningFor)",
+             certificateExpiresWithin, slowerThan, warningFor, lossAbove, jitterAbove)",
         ),
         (
             "{downFor: 5m, slowerThan: 1s}",
             "spec.alerts[0]: expected exactly one condition (one of downFor, \
-             certificateExpiresWithin, slowerThan, warningFor)",
+             certificateExpiresWithin, slowerThan, warningFor, lossAbove, jitterAbove)",
         ),
         (
             "{downFor: 5m}, {downFor: 1h}",
             "spec.alerts[1]: alert \"down\" is given twice (give one of them another `name`)",
         ),
-        ("{downFor: 5m, for: 10m}", "spec.alerts[0].for: for needs slowerThan"),
+        (
+            "{downFor: 5m, for: 10m}",
+            "spec.alerts[0].for: for needs one of slowerThan, lossAbove, jitterAbove",
+        ),
         (
             "{slowerThan: 10s}",
             "spec.alerts[0].slowerThan: 10s is not below the timeout: such a run is bad, not slow \
@@ -154,5 +157,32 @@ fn group_wait_has_its_default_only_in_a_route_that_groups() {
         let resources = parsed("Route", &format!("receivers: [a]{spec}")).resources;
         let Some(Spec::Route(route)) = &resources[0].resource.spec else { panic!("{resources:?}") };
         assert_eq!(route.group_wait_us, wait_us, "{spec}");
+    }
+}
+
+#[test]
+fn alert_on_packets_needs_a_ping_with_enough_packets() {
+    let of = |target: &str, alert: &str| {
+        problems("Probe", &format!("target: '{target}', interval: 30s, alerts: [{alert}]"))
+    };
+    let twenty = "ping://a.test?count=20";
+    assert_eq!(of(twenty, "{lossAbove: 2%}, {jitterAbove: 30ms, for: 5m}"), [""; 0]);
+    assert_eq!(of("ping://a.test", "{lossAbove: 2%, for: 25m}"), [""; 0]);
+    for (target, alert, expected) in [
+        ("https://a.test/", "{lossAbove: 2%}", "lossAbove: only a ping probe counts packets"),
+        ("trace://a.test", "{jitterAbove: 9ms}", "jitterAbove: only a ping probe counts packets"),
+        (twenty, "{lossAbove: 0%}", "lossAbove: the limit must be above 0"),
+        (twenty, "{lossAbove: 100%}", "lossAbove: no loss is above 100% (use downFor)"),
+        (twenty, "{lossAbove: 2%, for: 2m}", "for: 2m is too short: it must hold 5 runs"),
+        ("ping://a.test", "{jitterAbove: 9ms}", "a run of one packet has no jitter"),
+        (
+            "ping://a.test",
+            "{lossAbove: 2%}",
+            "only 20 packets in 10m, too few for this limit (set icmp.count to at least 3, or \
+             `for` to at least 25m)",
+        ),
+    ] {
+        let found = of(target, alert);
+        assert!(found.len() == 1 && found[0].contains(expected), "{alert}: {found:?}");
     }
 }

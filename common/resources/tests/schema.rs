@@ -34,6 +34,7 @@ const BEYOND_SCHEMA: &[&str] = &[
     "so failOn has no effect",
     // Which alerts a probe can have depends on its kind.
     "only a command or a domain warns",
+    "only a ping probe counts packets",
     "invalid domain",
     "is empty or too long (expected 1 to 200 bytes)",
     // What a comparison takes, and whether null is one, depends on the keys beside it.
@@ -109,6 +110,15 @@ fn slo_forms() -> Vec<(Value, &'static str)> {
         forms.push((composite(&indicator), "/objectives/0/indicator/spec"));
     }
     forms
+}
+
+/// Further forms of a probe's `spec`, as in [`slo_forms`].
+fn probe_forms() -> Vec<(Value, &'static str)> {
+    let drill = with(&seed("Probe"), "", "drill", &json!({"accept": {"slow": "a"}}));
+    let plugin = json!({"command": {"name": "a"}, "alerts": [{"warningFor": "1m"}]});
+    let icmp = json!({"host": "example.com", "count": 20});
+    let ping = json!({"icmp": icmp, "alerts": [{"lossAbove": "2%"}]});
+    vec![(drill, "/drill"), (plugin, "/alerts/0"), (ping, "/alerts/0")]
 }
 
 struct Comparison {
@@ -324,11 +334,7 @@ fn schema_and_parser_accept_the_same_documents() {
         }
         let forms = match name {
             "SLO" => slo_forms(),
-            "Probe" => {
-                let drill = with(&seed(name), "", "drill", &json!({"accept": {"slow": "a"}}));
-                let plugin = json!({"command": {"name": "a"}, "alerts": [{"warningFor": "1m"}]});
-                vec![(drill, "/drill"), (plugin, "/alerts/0")]
-            }
+            "Probe" => probe_forms(),
             "SLI" => indicators().into_iter().skip(1).map(|spec| (spec, "")).collect(),
             _ => Vec::new(),
         };

@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::hash::Hasher;
 
+use probity_proto::packets::CAPABILITY as PACKETS;
 use probity_proto::probe_kind::ProbeKind;
 use probity_proto::runner::{self, CHOSEN_TESTS, WARNINGS};
 use probity_proto::v1::check_kind::Kind;
@@ -66,9 +67,10 @@ const SECRETS: &str = "probe/secrets";
 const GRANTS: &str = "probe/grants";
 /// Capabilities that a check may require. A probe option needs a capability here only if an older
 /// prober would silently ignore the option instead of rejecting the check.
-const NEEDED: [&str; 7] = [HTTP3, FAIL_ON, OLD_TLS, SECRETS, GRANTS, CHOSEN_TESTS, WARNINGS];
+const NEEDED: [&str; 8] =
+    [HTTP3, FAIL_ON, OLD_TLS, SECRETS, GRANTS, CHOSEN_TESTS, WARNINGS, PACKETS];
 /// Those of [`NEEDED`] that the coordinators of the last release ignore.
-pub(crate) const NEWLY_NEEDED: [&str; 1] = [GRANTS];
+pub(crate) const NEWLY_NEEDED: [&str; 2] = [GRANTS, PACKETS];
 
 /// The capabilities that a prober must have to run a check.
 pub(crate) fn needs(spec: &CheckSpec) -> Vec<String> {

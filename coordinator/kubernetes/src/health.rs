@@ -58,6 +58,11 @@ pub(crate) fn verdict(key: &Key, probe: &Probe, diagnosis: Option<&Diagnosis>) -
     }
     match discovery.note {
         Some(note) => (None, "TargetsLeftOut", format!("some targets are not checked: {note}")),
+        None if *status == HealthState::Degraded && probe.health.is_about_packets() => (
+            Some(true),
+            "Degraded",
+            format!("no target is down, but {}", probe.health.degradation()),
+        ),
         None if *status == HealthState::Degraded => {
             (Some(true), "Degraded", "no target is down, but some runs fail or are slow".to_owned())
         }

@@ -88,7 +88,7 @@ impl Scene {
                 || reason == ConnectionClosed
                     && matches!(self.protocol(), Protocol::Line | Protocol::WebSocket);
         match self.mode {
-            DrillMode::None | DrillMode::Baseline => false,
+            DrillMode::None | DrillMode::Baseline | DrillMode::PacketLoss => false,
             DrillMode::Refused => reason == ConnectRefused,
             DrillMode::Hangs => is_late(reason),
             DrillMode::Slow => is_late(reason) && self.exceeds_limit(frame),

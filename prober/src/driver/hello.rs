@@ -41,6 +41,11 @@ impl Driver {
             detail: probity_os::own_addresses::list(),
             ..Capability::default()
         });
+        capabilities.push(Capability {
+            name: probity_proto::packets::CAPABILITY.to_owned(),
+            available: true,
+            ..Capability::default()
+        });
         let found = || self.announced.coordinators.find_own_address();
         capabilities.extend(self.config.ping_address.or_else(found).map(|address| Capability {
             name: probity_proto::mesh::PING_ADDRESS.to_owned(),

@@ -81,6 +81,12 @@ impl Rule {
         Rule::new(keys, 0..=0, format!("{{key}} needs {needed}")).without(needed)
     }
 
+    /// Each of the keys is given only together with one of `needed`.
+    pub(crate) fn need_any(keys: &[&'static str], needed: &[&'static str]) -> Rule {
+        let rule = Rule::new(keys, 0..=0, format!("{{key}} needs one of {}", needed.join(", ")));
+        needed.iter().copied().fold(rule, Rule::without)
+    }
+
     /// If `key` is given, `needed` is required.
     pub(crate) fn requires(key: &'static str, needed: &'static str) -> Rule {
         Rule::new(&[needed], 1..=usize::MAX, "is missing".to_owned()).with(key).at(needed)

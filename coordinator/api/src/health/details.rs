@@ -3,13 +3,15 @@
 use std::collections::BTreeSet;
 
 use probity_api::{AlertTrigger, Health, HealthReason, HealthState};
+use probity_core::alerting::probe_alerts::packets;
 use probity_core::alerting::{self, open, outage};
 use probity_core::checks::links;
 use probity_core::checks::zones::view::{self, Condition};
 use probity_core::verdict::{self, Finding};
 use probity_core::{State, history, maintenance};
 use probity_proto::reason::Class;
-use probity_proto::v1::{CheckRecord, Reason, Verdict};
+use probity_proto::v1::alert_evidence::Packets;
+use probity_proto::v1::{CheckRecord, EpisodeRecord, PacketMeasure, Reason, Verdict};
 use probity_proto::zone;
 
 use super::state::{Alerted, Assessor, counted_votes, failing_votes, find_cover, has_prober};
@@ -102,6 +104,12 @@ fn add_degradation(
     let mut zones: BTreeSet<String> = probers.map(|prober| zone::of(prober).to_owned()).collect();
     health.reason = Some(HealthReason::FailedRuns);
     let alert = assessor.worst_alert(state, check).filter(|a| a.state == HealthState::Degraded);
+    if alert.is_none()
+        && failing.is_empty()
+        && let Some((episode, found)) = packets::firing(state, check).first()
+    {
+        return add_packets(health, episode, found);
+    }
     if let Some(alert) = &alert {
         health.since = time(alert.outage.start_us);
         add_outage(health, alert);
@@ -140,6 +148,14 @@ fn add_degradation(
         }
     }
     add_zones(health, state, check, &zones);
+}
+
+fn add_packets(health: &mut Health, episode: &EpisodeRecord, found: &Packets) {
+    health.reason = Some(match found.rule.unwrap_or_default().measure() {
+        PacketMeasure::Loss => HealthReason::PacketLoss,
+        PacketMeasure::Jitter => HealthReason::Jitter,
+    });
+    health.since = time(episode.fired_at_us.saturating_sub_unsigned(found.period_us));
 }
 
 fn recently_failed_zones(state: &State, check: &CheckRecord) -> BTreeSet<String> {

@@ -13,7 +13,7 @@ use probity_proto::v1::{CheckRecord, Verdict};
 
 use super::details::describe;
 use super::probe::extend;
-use super::state::{Assessor, has_failing_zone, kept_verdict, windows};
+use super::state::{Assessor, has_failing_zone, has_packet_alert, kept_verdict, windows};
 use crate::read::convert::time;
 
 /// The zones are read for this many failing targets of each probe, which keeps the read short.
@@ -88,7 +88,7 @@ impl Parts {
                 if health.reason == Some(HealthReason::BrokenPath) || has_failing_zone(state, check)
                 {
                     self.add_degraded(&health.failing_zones);
-                } else if is_paging(assessor, state, check) {
+                } else if is_paging(assessor, state, check) || has_packet_alert(state, check) {
                     self.add_degraded(&[]);
                 } else if kept_verdict(state, check) == Verdict::Up {
                     self.up += 1;

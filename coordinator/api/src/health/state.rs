@@ -7,6 +7,7 @@ use probity_coordinator_node::{Live, ProposeError};
 use probity_core::alerting::dependents;
 use probity_core::alerting::open::{self, OpenAlert};
 use probity_core::alerting::outage::{self, Outage, Status};
+use probity_core::alerting::probe_alerts::packets;
 use probity_core::checks::zones::view::Condition;
 use probity_core::checks::{links, prober_state};
 use probity_core::{State, assign, history, maintenance, pair_key, pair_prefix, resource_key};
@@ -92,6 +93,7 @@ impl Assessor {
                 HealthState::Degraded
             }
             Verdict::Up if has_failing_vote(check) => HealthState::Degraded,
+            Verdict::Up if has_packet_alert(state, check) => HealthState::Degraded,
             Verdict::Up => self.worst_alert(state, check).map_or(HealthState::Up, |a| a.state),
         }
     }
@@ -183,6 +185,11 @@ pub(super) fn kept_verdict(state: &State, check: &CheckRecord) -> Verdict {
         Verdict::Down if has_recovered => Verdict::Up,
         before @ (Verdict::Down | Verdict::Up | Verdict::Unknown) => before,
     }
+}
+
+/// Whether an alert on the loss or the jitter of a check fires.
+pub(super) fn has_packet_alert(state: &State, check: &CheckRecord) -> bool {
+    !packets::firing(state, check).is_empty()
 }
 
 pub(super) fn has_prober(state: &State, check: &CheckRecord) -> bool {

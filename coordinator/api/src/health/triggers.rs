@@ -1,8 +1,8 @@
 //! Names what made an alert fire, from the evidence that its episode has stored.
 
 use probity_api::AlertTrigger;
-use probity_proto::v1::EpisodeRecord;
 use probity_proto::v1::alert_evidence::Problem;
+use probity_proto::v1::{EpisodeRecord, PacketMeasure};
 
 /// Returns `None` for Probity's own alerts, and for an episode of a release without evidence.
 pub(crate) fn of(episode: &EpisodeRecord) -> Option<AlertTrigger> {
@@ -19,6 +19,10 @@ pub(crate) fn of(episode: &EpisodeRecord) -> Option<AlertTrigger> {
         Problem::Burn(_) => AlertTrigger::Burn,
         Problem::Certificate(_) => AlertTrigger::Certificate,
         Problem::CommandWarning(_) => AlertTrigger::Warning,
+        Problem::Packets(found) => match found.rule?.measure() {
+            PacketMeasure::Loss => AlertTrigger::PacketLoss,
+            PacketMeasure::Jitter => AlertTrigger::Jitter,
+        },
         Problem::NoData(_)
         | Problem::ProberSick(_)
         | Problem::ProberSilent(_)

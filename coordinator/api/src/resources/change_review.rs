@@ -14,7 +14,8 @@ use probity_core::review::{
 };
 use probity_proto::credentials::hide_in_label;
 use probity_proto::text::shorten;
-use probity_proto::units::SECOND_US;
+use probity_proto::units::{SECOND_US, decimal};
+use probity_proto::v1::PacketMeasure;
 use probity_proto::{ResourceKind, times, zone};
 
 pub use fields::first_changed_field;
@@ -162,6 +163,12 @@ fn way(way: &Way) -> String {
         Way::Zone(name) => return format!("fails in {}", zone::shown(name)),
         Way::Status(status) => return format!("returns {status}"),
         Way::Muted(percent) => return format!("is down in maintenance ({percent}% of the time)"),
+        Way::Packets(PacketMeasure::Loss, ppm) => {
+            return format!("loses over {}% of its packets", decimal(*ppm, 10_000));
+        }
+        Way::Packets(PacketMeasure::Jitter, us) => {
+            return format!("has a jitter over {}", times::exact(*us));
+        }
         Way::WrongContent => "returns wrong content",
         Way::Down => "is down",
         Way::FailedJob => "reports a failure",

@@ -170,6 +170,9 @@ pub fn placement_of(
     {
         needs.push(probity_proto::runner::WARNINGS.to_owned());
     }
+    if probe.alerts.iter().any(|rule| matches!(rule.condition, Some(Condition::Packets(_)))) {
+        needs.push(probity_proto::packets::CAPABILITY.to_owned());
+    }
     needs.extend(crate::offers::need(check.kind.as_ref(), namespace));
     needs.shrink_to_fit();
     Ok(Placement { needs, ..placement })
@@ -186,7 +189,8 @@ fn thresholds(state: &State, namespace: &str, probe: &str, spec: &ProbeSpec) -> 
             Condition::DownForUs(_)
             | Condition::CertificateExpiresWithinUs(_)
             | Condition::OverdueRenewal(_)
-            | Condition::WarningForUs(_),
+            | Condition::WarningForUs(_)
+            | Condition::Packets(_),
         )
         | None => 0,
     });

@@ -190,6 +190,9 @@ pub(super) fn is_clean(run: &OutcomeRun) -> bool {
 /// Whether the sample can stand for all later runs. A stray failure must not: repeated for an
 /// hour, it would page.
 pub(super) fn is_sampled(a: &DrillAssignment) -> bool {
+    if a.mode() == DrillMode::PacketLoss {
+        return true;
+    }
     let kind = |run: &OutcomeRun| (run.reason().class(), run.slower_than);
     if a.sample.len() < runs_needed(a) || a.sample.iter().any(|run| kind(run).0 == Class::Missed) {
         return false;

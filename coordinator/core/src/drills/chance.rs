@@ -1,4 +1,4 @@
-//! Draws the requests that fail in `partial_errors`, and the second looks at them.
+//! Draws the requests that fail in `partial_errors` and `packet_loss`, and their second looks.
 //!
 //! Real errors do not come in turn, so a forecast is repeated with other draws. A page is sure if
 //! each trial has it, and the limit leaves room for their spread once more:
@@ -14,6 +14,7 @@ use probity_proto::repeats::{ALL_GOOD_AFTER, FOLLOW_UP_RUNS_MAX, LOOK_PAUSE_US, 
 use probity_proto::times::SECOND_US;
 use probity_proto::v1::*;
 
+use super::pings;
 use crate::checks::{looks, prober_state};
 use crate::pair_key;
 use crate::ranking::mix;
@@ -27,12 +28,21 @@ const FOLLOW_UP_US: i64 = 27 * SECOND_US;
 /// Whether chance decides the runs of a copy.
 pub(super) fn decides(copy: &DrillCopy) -> bool {
     let is_partial = |a: &DrillAssignment| a.mode() == DrillMode::PartialErrors;
-    copy.assignments.iter().any(is_partial)
+    copy.assignments.iter().any(is_partial) || pings::is_lossy(copy)
 }
 
-/// A number below [`PARTIAL_ONE_IN`] for a request at `at_us`. It depends on no name and no date.
-pub(super) fn draw(copy: &DrillCopy, a: &AssignmentRecord, at_us: i64) -> u64 {
-    mix(mix(copy.trials.into(), a.id), at_us.abs_diff(copy.since_us)) % PARTIAL_ONE_IN
+/// A random number for a request at `at_us`. It depends on no name and no date.
+pub(super) fn seed(copy: &DrillCopy, a: &AssignmentRecord, at_us: i64) -> u64 {
+    mix(mix(copy.trials.into(), a.id), at_us.abs_diff(copy.since_us))
+}
+
+/// Whether the request at `at_us` fails.
+pub(super) fn fails(copy: &DrillCopy, a: &AssignmentRecord, at_us: i64) -> bool {
+    let seed = seed(copy, a, at_us);
+    match copy.ping {
+        Some(ping) if pings::is_lossy(copy) => pings::draw(ping, seed).is_bad,
+        Some(_) | None => seed.is_multiple_of(PARTIAL_ONE_IN),
+    }
 }
 
 /// The look that a prober takes after this run, if any.
@@ -54,7 +64,7 @@ pub(super) fn look(
     }
     let mut repeats = Repeats::default();
     for repeat in 1..=REPEATS_MAX {
-        if draw(copy, a, run.started_at_us + i64::from(repeat)) == 0 {
+        if fails(copy, a, run.started_at_us + i64::from(repeat)) {
             repeats.failed += 1;
         } else {
             repeats.good += 1;

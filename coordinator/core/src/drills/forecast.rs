@@ -4,13 +4,14 @@
 //! fills the longest window of the rules, nothing changes any more: an alert that has not fired by
 //! then never does. The sandbox orders extra runs as the cluster does, and gets them.
 
+use probity_proto::packets::ROW_ENTRIES_MAX;
 use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use probity_proto::{drill_mode, severity, slots};
 
-use super::chance;
 use super::sandbox::Sandbox;
+use super::{chance, pings};
 use crate::alerting::conditions::probe_alerts;
 use crate::checks::{assign, pace};
 use crate::slo::policy;
@@ -34,6 +35,7 @@ pub(super) fn horizon_us(Sandbox(state): &Sandbox) -> u64 {
             windows.extend(probe.alerts.iter().map(|alert| match alert.condition {
                 Some(Condition::DownForUs(for_us)) => for_us,
                 Some(Condition::SlowerThan(slow)) => slow.window_us,
+                Some(Condition::Packets(rule)) => rule.window_us,
                 Some(
                     Condition::CertificateExpiresWithinUs(_)
                     | Condition::OverdueRenewal(_)
@@ -101,7 +103,7 @@ impl Runs<'_> {
     fn outcome(&self, n: u64) -> Option<OutcomeRun> {
         let DrillAssignment { sample, next_n, .. } = self.sampled;
         if chance::decides(self.copy) {
-            let fails = chance::draw(self.copy, self.a, assign::schedule(self.a).time_of(n)) == 0;
+            let fails = chance::fails(self.copy, self.a, assign::schedule(self.a).time_of(n));
             let drawn = sample.iter().find(|run| fails == (run.reason() != Reason::Good));
             return drawn.or(sample.first()).copied();
         }
@@ -140,11 +142,17 @@ impl Runs<'_> {
         row.details.push(self.detail(ended.start)?);
         for n in ended {
             let run = self.outcome(n)?;
+            if let Some(ping) = self.copy.ping {
+                let seed = chance::seed(self.copy, self.a, assign::schedule(self.a).time_of(n));
+                let mode = self.sampled.mode();
+                row.packets.extend(pings::packets_of(ping, mode, seed, n, run.reason()));
+            }
             match row.outcomes.last_mut() {
                 Some(last) if OutcomeRun { count: 1, ..*last } == run => last.count += 1,
                 Some(_) | None => row.outcomes.push(run),
             }
         }
+        row.packets.drain(..row.packets.len().saturating_sub(ROW_ENTRIES_MAX));
         Some(row)
     }
 

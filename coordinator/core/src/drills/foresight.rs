@@ -12,7 +12,7 @@ use probity_proto::v1::*;
 use prost::Message;
 
 use super::sandbox::{self, Sandbox};
-use super::{chance, forecast, records};
+use super::{chance, forecast, pings, records};
 use crate::alerting::alerts::labels::{self, Labels};
 use crate::alerting::{AlertSource, HasSource};
 use crate::checks::zones::record;
@@ -108,6 +108,8 @@ impl<'a> Watched<'a> {
         };
         let mut bytes = schedule.encode_length_delimited_to_vec();
         bytes.extend(self.drill.page_within_us.to_le_bytes());
+        let ping = pings::of_watched(state, &check.check).unwrap_or_default();
+        bytes.extend(ping.encode_length_delimited_to_vec());
         for name in &self.drill.probers {
             let prober = ProberRecord { name: String::new(), ..sandbox::only_zone(state, name) };
             bytes.extend(prober.encode_length_delimited_to_vec());
@@ -174,7 +176,8 @@ impl<'a> Watched<'a> {
             DrillAssignment { prober, mode: mode as i32, sample, ..DrillAssignment::default() }
         };
         let assignments = self.drill.probers.iter().map(assignment).collect();
-        DrillCopy { since_us: SINCE_US, assignments, ..DrillCopy::default() }
+        let ping = pings::of_watched(self.state, &self.check.check);
+        DrillCopy { since_us: SINCE_US, assignments, ping, ..DrillCopy::default() }
     }
 
     fn forecast(&self, fault: &Fault) -> Vec<Firing> {

@@ -19,6 +19,7 @@ mod journeys;
 mod modes;
 pub mod notices;
 mod paging;
+mod pings;
 mod records;
 mod sandbox;
 mod stages;

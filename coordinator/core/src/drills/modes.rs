@@ -12,6 +12,7 @@ use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 use probity_proto::{ResourceKind, drill_mode};
 
+use super::pings;
 use super::records::{mode_name, zone_of};
 use crate::fleet::placement::is_one_host;
 use crate::state::{Rule, State, resource_key};
@@ -30,6 +31,7 @@ pub(super) fn choose(state: &State, drill: &mut DrillRecord, spec: &CheckSpec) {
     };
     drill.findings = drill_mode::modes(&shown).into_iter().map(finding).collect();
     drill.findings.extend(one_zone(state, drill, spec));
+    drill.findings.extend(pings::finding(state, spec));
     let Some(probe) = probe_of(state, drill) else { return };
     let is_lookup = |f: &DrillFinding| f.mode() == DrillMode::DnsFailure && f.outcome.is_none();
     if let Some(index) = drill.findings.iter().position(is_lookup) {

@@ -24,7 +24,7 @@ use super::journeys::{self, Sample};
 use super::paging::Paging;
 use super::records::{self, doubt};
 use super::sandbox::Sandbox;
-use super::{chance, forecast, notices};
+use super::{chance, forecast, notices, pings};
 use crate::alerting::forecast::forwarding;
 use crate::checks::{pace, prober_state};
 use crate::pair_prefix;
@@ -79,6 +79,10 @@ impl Turn<'_> {
         let mut copy = DrillCopy { finding, stage, since_us, deadline_us, ..DrillCopy::default() };
         let of = (&self.drill, &mut self.run);
         assignments::assign(self.state, of, &mut copy, interval_us, until_us);
+        if pings::is_lossy(&copy) {
+            assignments::withdraw(self.state, &mut copy);
+            pings::assume_sample(&mut copy, self.run.spec.as_ref(), self.drill.usual_us);
+        }
         self.run.copies.push(copy);
     }
 
@@ -97,6 +101,9 @@ impl Turn<'_> {
             if outcome.is_some() {
                 assignments::withdraw(self.state, &mut copy);
                 self.drill.findings[copy.finding as usize].outcome = outcome;
+                if let Some(spec) = &self.run.spec {
+                    pings::accept_gap(self.state, &mut self.drill, &copy, spec);
+                }
             } else {
                 self.run.copies.push(copy);
             }
@@ -234,6 +241,7 @@ impl Turn<'_> {
             return Some(Outcome::Unknown(doubt(Cause::OriginalFails, "")));
         }
         assignments::withdraw(self.state, copy);
+        copy.ping = copy.ping.or_else(|| pings::of_watched(self.state, &self.drill.check));
         let sandbox = Sandbox::new(self.state, &self.drill, copy);
         copy.deadline_us = forecast::deadline_us(&sandbox, copy, self.interval_us());
         copy.set_stage(Stage::Compute);
@@ -302,6 +310,9 @@ impl Turn<'_> {
                 Err(_) if is_cut => return Some(Outcome::Unknown(doubt(Cause::WindowTooLong, ""))),
                 _ if chance::decides(copy) => {
                     copy.trials += 1;
+                    if pings::is_lossy(copy) && !sandbox.fired().is_empty() {
+                        copy.trials_alerted += 1;
+                    }
                     let fired_us = found.iter().map(|page| page.fired_at_us - copy.since_us);
                     copy.trials_fired_us.extend(fired_us.map(i64::unsigned_abs));
                     if copy.trials == chance::TRIALS {
@@ -349,7 +360,10 @@ impl Turn<'_> {
 
     fn on_computed(&mut self, copy: &mut DrillCopy, page: EpisodeRecord) -> Option<Outcome> {
         let fired_us = (page.fired_at_us - copy.since_us).max(0) as u64;
+        // The rows of a measured copy have no packets.
+        let problem = page.evidence.as_ref().and_then(|evidence| evidence.problem.as_ref());
         if fired_us.max(self.interval_us()) > WAIT_US_MAX
+            || matches!(problem, Some(alert_evidence::Problem::Packets(_)))
             || self.is_journey()
             || self.has_extra_runs()
             || self.drill.options.as_ref().is_some_and(|o| o.quick)

@@ -114,6 +114,9 @@ fn gap(
     let (why, fix) = match gap {
         DrillGap::Unseen => unseen(drill, finding, spec),
         DrillGap::OnlySlow => ("slow runs do not page", unseen(drill, finding, spec).1),
+        DrillGap::NoAlert if finding.mode() == DrillMode::PacketLoss => {
+            unseen(drill, finding, spec)
+        }
         DrillGap::NoAlert if finding.mode() == DrillMode::PartialErrors => {
             // Its default rules page after about 4 minutes in which one run in five fails.
             ("no rule pages at this error rate", set("spec", "slo: 99.9%"))
@@ -221,6 +224,10 @@ fn unseen(
         (_, Kind::Browser(_)) => {
             let line = "await expect(page.getByText('TEXT OF A GOOD PAGE')).toBeVisible();";
             ("the journey passes", fix("add to the test", line))
+        }
+        (Mode::PacketLoss, _) => {
+            let line = "alerts: [{lossAbove: 2%, for: 30m, severity: page}]";
+            ("no rule pages at this loss", set("spec", line))
         }
         (Mode::Slow, _) => ("slow responses count as good", limit_duration(drill, kind)),
         (Mode::PartialErrors, _) if spec.retries > 0 => {

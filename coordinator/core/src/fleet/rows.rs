@@ -367,6 +367,9 @@ fn count_as(
         run_evidence::on_slots(state, &span, reported.row);
     }
     probe_alerts::on_slots(state, &for_alerts);
+    if let Some(row) = reported.row {
+        probe_alerts::on_packets(state, &for_alerts, row);
+    }
     outages::results::on_slots(state, &for_alerts);
     assign::record_late_slots(state, &span, false);
     if reason.class() == Class::Bad {

@@ -138,8 +138,15 @@ fn find(all: &Outlooks, way: &Way) -> Outlook {
         _ if all.is_empty() => Gap::NotWatched,
         Way::Zone(_) => Gap::NotInZone,
         Way::Down | Way::FailedJob | Way::Expiry | Way::Warning | Way::Burn => Gap::NoAlert,
+        Way::Packets(..) => Gap::NoAlert,
         Way::Partial | Way::BadCertificate | Way::Slow | Way::VerySlow => Gap::Unseen,
         Way::Status(_) | Way::WrongContent | Way::Muted(_) => Gap::Unseen,
     };
-    all.get(way).cloned().unwrap_or_else(|| missing().into())
+    let mut found = all.get(way);
+    if let Way::Packets(measure, _) = way {
+        // The rules with a lower limit fire too.
+        let lowest = Way::Packets(*measure, 0);
+        found = all.range(lowest..=way.clone()).next_back().map(|(_, outlook)| outlook);
+    }
+    found.cloned().unwrap_or_else(|| missing().into())
 }

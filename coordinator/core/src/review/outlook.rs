@@ -2,7 +2,7 @@
 
 use probity_proto::drill_mode;
 use probity_proto::units::MINUTE_US;
-use probity_proto::v1::DrillMode;
+use probity_proto::v1::{DrillMode, PacketMeasure};
 
 use crate::alerting::recipients::rank::Rank;
 
@@ -34,6 +34,9 @@ pub enum Way {
     Expiry,
     /// A command or a domain warns.
     Warning,
+    /// The loss or the jitter of pings is clearly above this limit of a rule. The time of its alert
+    /// is the rule's window.
+    Packets(PacketMeasure, u64),
     /// All events of an SLO are bad.
     Burn,
     /// A response has this HTTP status.
@@ -55,7 +58,10 @@ impl Way {
             Way::Partial => DrillMode::PartialErrors.label(),
             Way::Zone(_) => drill_mode::ONE_ZONE.to_owned(),
             Way::BadCertificate => DrillMode::CertificateUntrusted.label(),
-            Way::Slow | Way::VerySlow => DrillMode::Slow.label(),
+            Way::Packets(PacketMeasure::Loss, _) => DrillMode::PacketLoss.label(),
+            Way::Slow | Way::VerySlow | Way::Packets(PacketMeasure::Jitter, _) => {
+                DrillMode::Slow.label()
+            }
             Way::Expiry => DrillMode::CertificateExpired.label(),
             Way::Warning | Way::WrongContent => DrillMode::WrongBody.label(),
         }

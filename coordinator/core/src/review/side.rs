@@ -14,6 +14,7 @@ use super::muting::{self, Schedule};
 use super::outlook::{Doubt, Gap, Notified, Outlook, Way};
 use crate::alerting::alerts::labels::{self, Labels};
 use crate::alerting::alerts::{add_labels, definitions};
+use crate::alerting::probe_alerts::packets;
 use crate::alerting::recipients::rank::Rank;
 use crate::alerting::{AlertSource, routes};
 use crate::checks::{self, zones::record};
@@ -225,6 +226,7 @@ impl Side {
                 (Condition::CertificateExpiresWithinUs(us), _) => (Way::Expiry, *us),
                 (Condition::OverdueRenewal(_), _) => (Way::Expiry, RENEWAL_MARGIN_US),
                 (Condition::WarningForUs(us), _) => (Way::Warning, probe.interval_us + us),
+                (Condition::Packets(own), _) => (packet_way(*own), own.window_us),
                 (Condition::DownForUs(_) | Condition::SlowerThan(_), _) => continue,
             };
             let mut labels = definitions::probe_labels(name, target, &rule.name, condition);
@@ -233,6 +235,13 @@ impl Side {
             labels::add_of_source(&self.state, &mut labels, namespace, source);
             if let Condition::DownForUs(us) = condition {
                 alerts.entry(Way::FailedJob).or_default().push((labels.clone(), *us, None));
+            }
+            if let Condition::Packets(own) = condition {
+                let higher = packets::rules_in(&probe.alerts)
+                    .filter(|other| other.measure == own.measure && other.limit > own.limit);
+                for other in higher {
+                    alerts.entry(packet_way(other)).or_default().push((labels.clone(), us, None));
+                }
             }
             alerts.entry(way).or_default().push((labels, us, None));
         }
@@ -352,6 +361,10 @@ fn working_zone(name: &str) -> ZoneRecord {
         is_placed: true,
         ..ZoneRecord::default()
     }
+}
+
+fn packet_way(rule: PacketRule) -> Way {
+    Way::Packets(rule.measure(), rule.limit)
 }
 
 fn mutes_slo(window: &MaintenanceSpec, slo: &Resource) -> bool {

@@ -72,8 +72,12 @@ impl Bench {
     /// Adds a prober. The first letter of its name is its zone.
     pub(super) fn join(&mut self, name: &'static str) {
         self.world.join(name, &name[..1]);
-        let able = Capability { name: CAPABILITY.into(), available: true, ..Default::default() };
-        self.world.state.probers.get_mut(name).expect("joined").capabilities.push(able);
+        let able = [CAPABILITY, probity_proto::packets::CAPABILITY].map(|name| Capability {
+            name: name.into(),
+            available: true,
+            ..Default::default()
+        });
+        self.world.state.probers.get_mut(name).expect("joined").capabilities.extend(able);
         self.probers.push(name);
     }
 

@@ -2,6 +2,7 @@
 
 mod bench;
 mod oracle;
+mod pings;
 mod reviews;
 
 use probity_core::desired::desired_set;

@@ -63,7 +63,7 @@ fn files(choices: [usize; 10]) -> Vec<Resource> {
     ]
 }
 
-fn review(state: &State, puts: Vec<Resource>) -> Findings {
+pub(super) fn review(state: &State, puts: Vec<Resource>) -> Findings {
     let parsers = Parsers { has_page_within: |_| false, windows_in: |_, _| Vec::new() };
     let mut sides = Comparison::new(state, parsers);
     sides.set_change(puts, Vec::new());

@@ -7,8 +7,9 @@ use probity_proto::v1::command::Op;
 use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
-use probity_proto::{mesh, zone};
+use probity_proto::{mesh, packets, zone};
 
+use super::packets::{Network, assert_one, down_for, lose, loss_above, pass_minutes};
 use super::places::*;
 use crate::common::*;
 
@@ -40,14 +41,15 @@ fn cut_for_a_minute(severity: &str) -> Resource {
     sites(severity, Condition::DownForUs(60 * S as u64))
 }
 
-fn announce(name: &str, detail: &str) -> Capability {
+pub(super) fn announce(name: &str, detail: &str) -> Capability {
     let (name, detail) = (name.to_owned(), detail.to_owned());
     Capability { name, detail, available: true, ..Capability::default() }
 }
 
 /// The prober is pinged at `NAME.example`.
 fn join(places: &mut Places, name: &str) {
-    places.join_with(name, vec![announce(mesh::PING_ADDRESS, &format!("{name}.example"))]);
+    let address = announce(mesh::PING_ADDRESS, &format!("{name}.example"));
+    places.join_with(name, vec![address, announce(packets::CAPABILITY, "")]);
 }
 
 pub(super) fn start(probers: &[&str], probe: Resource) -> Places {
@@ -239,4 +241,68 @@ fn mesh_without_any_prober_is_reported_as_blind() {
     places.world.leave(&FOUR);
 
     assert_eq!(pages(places.run(200)).len(), 1);
+}
+
+/// The mesh of `add --mesh`, whose links lose 0.2 % of their packets.
+fn with_usual_rules(probers: &[&str], seed: u64) -> Places {
+    let Some(Spec::Probe(mut spec)) = sites("ticket", loss_above()).spec else {
+        panic!("not a probe")
+    };
+    spec.alerts.push(ProbeAlert { severity: "ticket".to_owned(), ..down_for(120) });
+    let mut places = start(probers, resource("Probe", "sites", Spec::Probe(spec)));
+    places.world.is_unchecked = true;
+    places.network = Some(Network::new(seed));
+    assert_eq!(pass_minutes(&mut places, 10), NOTHING);
+    places
+}
+
+#[test]
+fn lossy_link_and_lossy_zone_give_one_notification_and_one_resolve() {
+    for (links, path) in [
+        (&["ams-to-lon", "lon-to-ams"][..], "between ams and lon"),
+        (&["-to-lon", "lon-to-"], "to and from lon"),
+    ] {
+        for seed in 0..3 {
+            let mut places = with_usual_rules(&FOUR, seed);
+
+            lose(&mut places, links, 50_000);
+            let heading = assert_one(pass_minutes(&mut places, 20), "NOTICE: ");
+            let (rate, rest) = heading["NOTICE: ".len()..].split_once(" % ").expect("a rate");
+            assert!(rest.starts_with(&format!("of the packets {path} are lost")), "{heading}");
+            assert!((2.5..9.0).contains(&rate.parse::<f64>().expect("a number")), "{heading}");
+
+            lose(&mut places, &[], 0);
+            assert_one(pass_minutes(&mut places, 20), "RESOLVED");
+        }
+    }
+}
+
+fn is_full() -> bool {
+    std::env::var("PROBITY_SEEDS").is_ok_and(|value| value == "full")
+}
+
+#[test]
+fn loss_of_five_percent_alerts_within_ten_minutes() {
+    let tries = if is_full() { 100 } else { 10 };
+    let alerts = |seed: &u64| {
+        let mut places = with_usual_rules(&["ams", "lon"], *seed);
+        pass_minutes(&mut places, (*seed % 5).cast_signed());
+        lose(&mut places, &["-to-"], 50_000);
+        pass_minutes(&mut places, 10).len() == 1
+    };
+
+    let alerted = (0..tries).filter(alerts).count() as u64;
+
+    assert!(100 * alerted >= 95 * tries, "{alerted} of {tries}");
+}
+
+#[test]
+fn usual_loss_between_six_zones_raises_nothing() {
+    let (days, minutes) = if is_full() { (31, 24 * 60) } else { (1, 30) };
+    for seed in 0..days {
+        let mut places = with_usual_rules(&["ams", "fra", "lon", "mad", "par", "rom"], seed);
+
+        assert_eq!(pass_minutes(&mut places, minutes), NOTHING, "day {seed}");
+        assert!(places.world.state.episodes.is_empty(), "day {seed}");
+    }
 }

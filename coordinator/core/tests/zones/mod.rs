@@ -5,6 +5,7 @@ mod game_days;
 mod growth;
 mod losses;
 mod mesh;
+mod packets;
 mod paths;
 mod periods;
 mod placement;

@@ -10,6 +10,7 @@ use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::resource::Spec;
 use probity_proto::v1::*;
 
+use super::packets::Network;
 use crate::common::*;
 
 pub(super) const NOTHING: [&str; 0] = [];
@@ -22,6 +23,8 @@ pub(super) struct Places {
     outcomes: BTreeMap<(&'static str, &'static str), Reason>,
     /// The starts of the names of the probers whose runs are slow.
     pub(super) slow: Vec<&'static str>,
+    /// With a network, each run sends 20 packets.
+    pub(super) network: Option<Network>,
 }
 
 /// A probe with a run every 10 s, which pages after 20 s.
@@ -59,7 +62,8 @@ pub(super) fn once() -> Placement {
 impl Places {
     /// A fleet in which nothing has run yet.
     pub(super) fn of(world: World, probers: &[&str], resources: Vec<Resource>) -> Places {
-        let mut places = Places { world, outcomes: BTreeMap::new(), slow: Vec::new() };
+        let mut places =
+            Places { world, outcomes: BTreeMap::new(), slow: Vec::new(), network: None };
         probers.iter().for_each(|name| places.join(name));
         let receiver = Some(receiver_spec::Receiver::Slack(Default::default()));
         let route = RouteSpec { receivers: vec!["chat".to_owned()], ..RouteSpec::default() };
@@ -145,6 +149,10 @@ impl Places {
             let mut row = self.world.next_row(&a.prober, a.id, a.next_n, &[(count, reason)]);
             row.outcomes[0].slower_than =
                 self.slow.iter().any(|name| a.prober.starts_with(name)).into();
+            if let Some(network) = &self.network {
+                let slots = a.next_n..a.next_n + u64::from(count);
+                row.packets = slots.map(|n| network.ping(&a, n, reason)).collect();
+            }
             self.world.rows(vec![row]);
         }
     }

@@ -15,7 +15,7 @@ pub(crate) fn failing_check(checks: &[Check]) -> &[Voter] {
 
 /// Whether the error of the newest bad run explains why a probe is degraded.
 pub(crate) fn has_error(health: &Health) -> bool {
-    health.reason != Some(HealthReason::SlowRuns)
+    health.reason != Some(HealthReason::SlowRuns) && !health.is_about_packets()
 }
 
 /// What is wrong with a probe, in a few words.

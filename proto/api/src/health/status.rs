@@ -67,7 +67,8 @@ words! {
     HealthState {
         /// The verdict is `down`, and recent runs fail.
         Down = "down",
-        /// The verdict is not `down`, but some of the latest runs or zones fail, or are slow.
+        /// The verdict is not `down`, but some of the latest runs or zones fail, or are slow. An
+        /// alert on packet loss or jitter also has this effect.
         Degraded = "degraded",
         /// There are no recent results, or none from the zones that were failing.
         NoData = "no data",
@@ -95,6 +96,10 @@ words! {
         RecurringFailures = "recurring failures",
         /// An alert fires for slow runs.
         SlowRuns = "slow runs",
+        /// An alert fires for lost packets.
+        PacketLoss = "packet loss",
+        /// An alert fires for jitter.
+        Jitter = "jitter",
         /// The check was down before an edit, and has no new verdict yet.
         Edited = "edited",
         /// Another target has the role that the probe tests, such as primary.
@@ -161,10 +166,17 @@ impl Health {
         Some(format!("from {}", self.failing_probers.join(", ")))
     }
 
+    /// Whether an alert on packet loss or jitter is the reason. The runs can all be good.
+    pub fn is_about_packets(&self) -> bool {
+        matches!(self.reason, Some(HealthReason::PacketLoss | HealthReason::Jitter))
+    }
+
     /// Why the state is `degraded`, such as `runs fail from fra`.
     pub fn degradation(&self) -> String {
         let problem = match &self.reason {
             Some(HealthReason::SlowRuns) => "runs are slow",
+            Some(HealthReason::PacketLoss) => "recent packet loss is high",
+            Some(HealthReason::Jitter) => "recent jitter is high",
             Some(HealthReason::RecurringFailures) => "failures keep recurring",
             Some(HealthReason::BrokenPath) => "runs fail",
             Some(_) | None if self.place().is_some() => "runs fail",

@@ -21,6 +21,10 @@ words! {
         Certificate = "certificate",
         /// `warningFor`.
         Warning = "warning",
+        /// `lossAbove`.
+        PacketLoss = "packet loss",
+        /// `jitterAbove`.
+        Jitter = "jitter",
     }
 }
 
@@ -46,6 +50,8 @@ impl AlertTrigger {
             AlertTrigger::SlowBurn => "slow runs burned the error budget too fast",
             AlertTrigger::Certificate => "the certificate expires soon",
             AlertTrigger::Warning => "the command kept warning",
+            AlertTrigger::PacketLoss => "too many packets were lost",
+            AlertTrigger::Jitter => "the round trips varied too much",
             AlertTrigger::Other(word) => word,
         }
     }

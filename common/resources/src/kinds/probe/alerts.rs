@@ -11,6 +11,11 @@ use crate::kinds::burn_rate_policy::severity;
 
 /// The minimum number of runs per prober in the window of a `slowerThan` alert.
 const WINDOW_RUNS_MIN: u64 = 2;
+/// The same for an alert on packets, which ignores one or two bursts.
+const PACKET_RUNS_MIN: u64 = 5;
+/// The minimum number of packets, or of differences between round trips, in a window.
+const PACKETS_MIN: u64 = 20;
+const MILLION: u64 = 1_000_000;
 const DEFAULT_WINDOW_US: u64 = 10 * 60 * 1_000_000;
 
 fields! {
@@ -25,11 +30,17 @@ fields! {
         /// Alerts when a command with `format: nagios` has reported WARNING for this time, or
         /// when the registration of a domain ends soon.
         warning_for: Option<u64> = duration(),
+        /// For pings: alerts when a zone loses clearly more than this share of its packets.
+        loss_above: Option<u32> = percent(),
+        /// For pings: alerts when the mean difference between consecutive round trips from a zone
+        /// is clearly above this.
+        jitter_above: Option<u64> = duration(),
         /// For slowerThan: the percentage of runs that must not take longer.
         percentile: u32 = positive_number(percentile, "99.9", Some(100)).or("95"),
-        /// For slowerThan: the time over which the runs are counted; at least two intervals.
+        /// The time over which runs or packets are counted: at least two intervals for slowerThan,
+        /// and five for lossAbove and jitterAbove.
         r#for: Option<u64> = duration_like("10m").by_default(format!(
-            "{}, or two intervals if that is longer",
+            "{}, or that minimum if it is longer",
             format_duration(DEFAULT_WINDOW_US)
         )),
         /// Any word that your routes use, such as critical.
@@ -37,14 +48,23 @@ fields! {
             severity().by_default(format!("{PAGE} for downFor, otherwise {TICKET}")),
         /// Name of the alert: `probity alert explain PROBE/NAME`. Required if two alerts have the
         /// same kind of condition.
-        name: Option<String> = name().by_default("down, certificate, slow or warning"),
+        name: Option<String> =
+            name().by_default("down, certificate, slow, warning, loss or jitter"),
     }
     rules [
         Rule::one_of(
             "condition",
-            &["downFor", "certificateExpiresWithin", "slowerThan", "warningFor"],
+            &[
+                "downFor",
+                "certificateExpiresWithin",
+                "slowerThan",
+                "warningFor",
+                "lossAbove",
+                "jitterAbove",
+            ],
         ),
-        Rule::need(&["percentile", "for"], "slowerThan"),
+        Rule::need(&["percentile"], "slowerThan"),
+        Rule::need_any(&["for"], &["slowerThan", "lossAbove", "jitterAbove"]),
     ]
 }
 
@@ -74,6 +94,10 @@ pub(super) fn alerts(
                 f.here.reject(errors, "warningFor", "only a command or a domain warns", hint);
             }
             (Condition::WarningForUs(us), "warning", TICKET)
+        } else if let Some(ppm) = f.loss_above {
+            (packet_rule(f, PacketMeasure::Loss, ppm.into(), spec, errors), "loss", TICKET)
+        } else if let Some(us) = f.jitter_above {
+            (packet_rule(f, PacketMeasure::Jitter, us, spec, errors), "jitter", TICKET)
         } else {
             continue;
         };
@@ -153,4 +177,76 @@ fn slower_than(
         f.here.reject(errors, "for", message, hint);
     }
     SlowerThan { limit_us, percentile_milli: f.percentile, window_us }
+}
+
+fn packet_rule(
+    f: &AlertFields,
+    measure: PacketMeasure,
+    limit: u64,
+    spec: &ProbeSpec,
+    errors: &mut ValidationErrors,
+) -> Condition {
+    let window_us = f.r#for.unwrap_or(DEFAULT_WINDOW_US.max(PACKET_RUNS_MIN * spec.interval_us));
+    let rule = PacketRule { measure: measure.into(), limit, window_us };
+    let (key, example) = match measure {
+        PacketMeasure::Loss => ("lossAbove", "expected for example 2%"),
+        PacketMeasure::Jitter => ("jitterAbove", "expected for example 30ms"),
+    };
+    let count = match spec.kind.as_ref().and_then(|kind| kind.kind.as_ref()) {
+        Some(check_kind::Kind::Icmp(check)) if !check.only_traces() => check.count,
+        Some(_) => {
+            let hint = "add a probe with the target ping://HOST";
+            f.here.reject(errors, key, "only a ping probe counts packets", hint);
+            return Condition::Packets(rule);
+        }
+        None => return Condition::Packets(rule),
+    };
+    if spec.invert {
+        f.here.reject(errors, key, "an inverted probe expects no reply", "leave it out");
+    } else if limit == 0 {
+        f.here.reject(errors, key, "the limit must be above 0", example);
+    } else if measure == PacketMeasure::Loss && limit >= MILLION {
+        f.here.reject(errors, key, "no loss is above 100%", "use downFor");
+    } else if measure == PacketMeasure::Jitter && count < 2 {
+        f.here.reject(errors, key, "a run of one packet has no jitter", "set icmp.count to 20");
+    } else {
+        check_packet_window(f, rule, count.into(), spec.interval_us.max(1), errors);
+    }
+    Condition::Packets(rule)
+}
+
+/// Rejects a window in which one prober has too few runs or packets to tell the limit from chance.
+fn check_packet_window(
+    f: &AlertFields,
+    rule: PacketRule,
+    count: u64,
+    interval_us: u64,
+    errors: &mut ValidationErrors,
+) {
+    let (key, needed, unusable) = match rule.measure() {
+        PacketMeasure::Loss => {
+            // One lost packet must be within the limit, and a total loss clearly above it.
+            let for_total_loss = (18 * rule.limit + 4 * MILLION).div_ceil(MILLION - rule.limit);
+            ("lossAbove", MILLION.div_ceil(rule.limit).max(for_total_loss).max(PACKETS_MIN), 0)
+        }
+        // The first packet of a run has no difference.
+        PacketMeasure::Jitter => ("jitterAbove", PACKETS_MIN, 1),
+    };
+    let runs = rule.window_us / interval_us;
+    let runs_min = needed.div_ceil(count.saturating_sub(unusable).max(1)).max(PACKET_RUNS_MIN);
+    if runs >= runs_min {
+        return;
+    }
+    let window = format_duration(rule.window_us);
+    let enough = format_duration(runs_min.saturating_mul(interval_us));
+    if runs < PACKET_RUNS_MIN {
+        let message = format!("{window} is too short: it must hold {PACKET_RUNS_MIN} runs");
+        f.here.reject(errors, "for", message, format!("expected at least {enough}"));
+        return;
+    }
+    let sent = runs * count;
+    let message = format!("a prober sends only {sent} packets in {window}, too few for this limit");
+    let count_min = needed.div_ceil(runs) + unusable;
+    let hint = format!("set icmp.count to at least {count_min}, or `for` to at least {enough}");
+    f.here.reject(errors, key, message, hint);
 }

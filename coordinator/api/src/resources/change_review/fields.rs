@@ -37,7 +37,8 @@ fn evaluated(kind: Kind) -> &'static str {
              spec.retries spec.invert spec.secondLook spec.extraRuns spec.placement spec.verdict \
              spec.alerts.name spec.alerts.severity spec.alerts.downFor spec.alerts.warningFor \
              spec.alerts.for spec.alerts.certificateExpiresWithin spec.slo spec.drill.pageWithin \
-             spec.http.expect.status spec.push.every spec.push.grace spec.parameters"
+             spec.http.expect.status spec.push.every spec.push.grace spec.parameters \
+             spec.alerts.lossAbove spec.alerts.jitterAbove"
         }
         Kind::Route => {
             "metadata spec.match spec.receivers spec.groupBy spec.groupWait spec.escalate"

@@ -109,6 +109,10 @@ pub(crate) fn probe_labels(
         }
         Condition::SlowerThan(_) => labels::PROBE_SLOW,
         Condition::WarningForUs(_) => labels::WARNING,
+        Condition::Packets(rule) => match rule.measure() {
+            PacketMeasure::Loss => labels::PACKET_LOSS,
+            PacketMeasure::Jitter => labels::JITTER,
+        },
     };
     let mut labels = vec![("alertname", alert_name), ("probe", probe), ("rule", rule)];
     // A probe with one unnamed target has no label for it.

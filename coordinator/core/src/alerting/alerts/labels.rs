@@ -19,6 +19,8 @@ pub(crate) const PROBE_DOWN: &str = "ProbityProbeDown";
 pub(crate) const PROBE_SLOW: &str = "ProbityProbeSlow";
 pub(crate) const CERTIFICATE: &str = "ProbityCertificateExpires";
 pub(crate) const WARNING: &str = "ProbityProbeWarning";
+pub(crate) const PACKET_LOSS: &str = "ProbityPacketLoss";
+pub(crate) const JITTER: &str = "ProbityJitter";
 /// The `alertname` of an error budget that is spent too fast.
 pub(crate) const BUDGET_BURN: &str = "ProbityErrorBudgetBurn";
 

@@ -9,7 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use probity_proto::credentials::bare_url;
 use probity_proto::lower;
 use probity_proto::reason::Class;
-use probity_proto::v1::alert_evidence::{Burn, Certificate, Down, Problem, Slow, certificate};
+use probity_proto::v1::alert_evidence::{
+    Burn, Certificate, Down, Packets, Problem, Slow, certificate,
+};
 use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::*;
 
@@ -22,7 +24,7 @@ use crate::alerting::alerts::regional;
 use crate::alerting::conditions::context;
 use crate::alerting::conditions::probe_alerts::evidence::{count_slow, runs_of};
 use crate::alerting::conditions::probe_alerts::{
-    certificates, down_zones, mesh, returning, warnings,
+    certificates, down_zones, mesh, packets, returning, warnings,
 };
 use crate::alerting::outages::{alert_counts, subjects};
 use crate::checks::details;
@@ -106,10 +108,17 @@ pub(crate) fn of_probe_alert(
             let outage = runs.and_then(|runs| bad_runs::explaining(&runs.outages, slow));
             (Problem::Slow(Slow { rule: Some(*rule), ..Slow::default() }), outage)
         }
+        Condition::Packets(rule) => {
+            (Problem::Packets(Packets { rule: Some(*rule), ..Packets::default() }), None)
+        }
     };
     let mut found = gather(state, alert, problem, outage);
     found.evidence.is_regional = is_regional;
     found.evidence.links = mesh::find_group(state, check, condition).map(Box::new);
+    if found.evidence.links.is_some() && matches!(condition, Condition::Packets(_)) {
+        // The figures must be those of the whole group.
+        measure(state, &alert.namespace, alert, None, &mut found.evidence);
+    }
     found
 }
 
@@ -261,6 +270,10 @@ fn measure(
                 Observed { reasons: Vec::new(), run: None, ..observed }
             }
         }
+        Some(Problem::Packets(found)) => {
+            packets::measure(state, check, evidence.links.as_deref(), found);
+            observe_zones(state, &checks, &found.zones)
+        }
         Some(Problem::Certificate(found)) => return certificates::measure(state, check, found),
         Some(Problem::CommandWarning(runs)) => {
             if let Some(newest) = warnings::newest(state, check) {
@@ -315,6 +328,14 @@ fn was_slow(a: &AssignmentRecord, voter: &VoterRecord, limit_us: u64) -> bool {
     // A run that exceeds this limit also exceeds all lower ones.
     let limit = a.thresholds_us.iter().position(|limit| *limit == limit_us);
     limit.is_some_and(|limit| voter.recent.iter().any(|run| run.slower_than as usize > limit))
+}
+
+/// Names the probers of some zones, whose runs need not be bad.
+fn observe_zones(state: &State, checks: &[&CheckRecord], zones: &[String]) -> Observed {
+    let observed = observe(state, checks, |a, _| {
+        zones.iter().any(|zone| zone == record::zone_of(state, &a.prober))
+    });
+    Observed { reasons: Vec::new(), run: None, ..observed }
 }
 
 /// Sums up the votes on `checks` that `sees_problem` selects.

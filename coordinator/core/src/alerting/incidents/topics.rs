@@ -3,6 +3,7 @@
 use probity_proto::v1::EpisodeRecord;
 use probity_proto::{ResourceKind, key};
 
+use crate::alerting::alerts::labels::{CERTIFICATE, JITTER, PACKET_LOSS, WARNING};
 use crate::alerting::alerts::regional;
 use crate::alerting::alerts::{definitions, labels};
 use crate::slo;
@@ -76,9 +77,11 @@ pub(super) fn candidates<'a>(
             Box::new(ids.filter_map(move |id| state.episodes.get(id)).chain(of_probes))
         }
         // Unlike Probity's own alerts, these can come from thousands of probes together.
-        Topic::Other { namespace, name, alert_name: labels::CERTIFICATE | labels::WARNING } => {
-            Box::new(definitions::episodes_of_probe(state, namespace, name))
-        }
+        Topic::Other {
+            namespace,
+            name,
+            alert_name: CERTIFICATE | WARNING | PACKET_LOSS | JITTER,
+        } => Box::new(definitions::episodes_of_probe(state, namespace, name)),
         Topic::Other { namespace, name, alert_name: labels::BUDGET_BURN } => {
             let slos = [format!("{name}/"), format!("{name}{}", slos::SEPARATOR)].into_iter();
             let prefix = key::prefix(&[namespace]);

@@ -18,6 +18,7 @@ mod group;
 mod links;
 mod mark;
 mod overload;
+mod packets;
 mod parts;
 pub mod paths;
 mod problem;

@@ -12,7 +12,7 @@ use probity_proto::v1::*;
 
 use super::failing::is_failing;
 use super::parts::{Parts, reasons};
-use super::{clock, copies, doubt, down, links, overload, warning, zones};
+use super::{clock, copies, doubt, down, links, overload, packets, warning, zones};
 use crate::alerting::alerts::catalog::ALL_RECEIVERS;
 use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::built_in::blind::lacks_network;
@@ -75,11 +75,10 @@ pub(super) fn describe(
             return parts.in_zones(&observed);
         }
         Some(Problem::Slow(runs)) => return show_runs(slow(&subject, runs)).in_zones(&observed),
+        Some(Problem::Packets(found)) => return packets::describe(episode, &subject, found),
         Some(Problem::Certificate(c)) => return certificate(&subject, c, now, zone),
         Some(Problem::CommandWarning(runs)) => return show_runs(command_warning(&subject, runs)),
-        Some(Problem::Burn(b)) => {
-            return burn(episode, b, &observed, state, zone).in_zones(&observed);
-        }
+        Some(Problem::Burn(b)) => return burn(episode, b, &observed, state, zone),
         Some(Problem::NoData(missing)) => no_data(name, missing),
         Some(Problem::ProberSick(sick)) => {
             format!("prober {name} is unhealthy: {}", sick.reason)
@@ -336,6 +335,7 @@ fn burn(
     let why = if doubt.is_some() && why.is_empty() { IMPOSSIBLE.to_owned() } else { why };
     let outlook = doubt.or_else(|| budget(state?, episode, zone)).unwrap_or_default();
     let parts = Parts { extent, outlook, why, ..Parts::of_state(&b.service, problem) };
+    let parts = parts.in_zones(observed);
     if !probe.is_empty() {
         let shown = if problem == "slow" { "the slow runs" } else { "the failed runs" };
         return parts.pointing_at_own(episode, probe, shown);

@@ -11,11 +11,13 @@ use crate::health::triggers::AlertTrigger;
 use crate::read::objects::Object;
 
 /// The conditions of a probe's alerts, each with the default name of its rule.
-const CONDITIONS: [(&str, &str); 4] = [
+const CONDITIONS: [(&str, &str); 6] = [
     ("downFor", "down"),
     ("certificateExpiresWithin", "certificate"),
     ("slowerThan", "slow"),
     ("warningFor", "warning"),
+    ("lossAbove", "loss"),
+    ("jitterAbove", "jitter"),
 ];
 
 /// One alert, and its notifications.

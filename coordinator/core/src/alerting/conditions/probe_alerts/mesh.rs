@@ -16,6 +16,7 @@ use probity_proto::v1::*;
 use probity_proto::{severity, zone};
 
 use super::evidence::{self, CONFIRM_US, Evidence};
+use super::packets;
 use crate::alerting::AlertSource;
 use crate::checks::zones::evaluation::{Evaluation, Pattern};
 use crate::checks::{links, verdict};
@@ -163,6 +164,7 @@ fn is_affected(state: &State, check: &CheckRecord, condition: &Condition) -> Opt
             let counted = evidence::count_slow(state, &check.check, rule);
             (counted.all > 0).then(|| counted.is_too_slow(rule, AlertState::Firing))
         }
+        Condition::Packets(rule) => packets::is_affected(state, check, rule),
         Condition::CertificateExpiresWithinUs(_)
         | Condition::OverdueRenewal(_)
         | Condition::WarningForUs(_) => None,

@@ -1,5 +1,5 @@
-//! Alerts of probes, which need no SLO: a target is down, it is slow, its certificate expires, or
-//! its plugin warns.
+//! Alerts of probes, which need no SLO: a target is down, it is slow, it loses packets, its
+//! certificate expires, or its plugin warns.
 //!
 //! Each target has its own alerts, so an alert about one target does not hide a problem with
 //! another.
@@ -14,6 +14,7 @@ pub(crate) mod down_zones;
 pub(crate) mod evidence;
 pub(crate) mod late;
 pub(crate) mod mesh;
+pub mod packets;
 mod pending;
 pub(crate) mod returning;
 mod rules;
@@ -70,6 +71,7 @@ pub(crate) fn follow_check(state: &mut State, check: &str) {
         certificates: old.certificates,
         seen_certificates: old.seen_certificates,
         warnings: if warnings::are_watched(&rules) { old.warnings } else { Default::default() },
+        packet_windows: packets::windows_for(&rules, old.packet_windows),
     };
     state.index.add_check_alerts(&record);
     state.check_alerts.put(record);
@@ -152,8 +154,20 @@ pub(crate) fn on_slots(state: &mut State, span: &SlotSpan<'_>) {
     change_counts(state, span, |count, slots| *count += slots);
 }
 
-/// Subtracts good runs that were already counted, because their prober turned out to be sick.
+/// Counts the packets that `row` reports for `span`. Without an alert, only a run above a limit
+/// requires an evaluation.
+pub(crate) fn on_packets(state: &mut State, span: &SlotSpan<'_>, row: &ReportRow) {
+    let Some(counted) = packets::count(state, span, row) else { return };
+    let check = &span.assignment.check;
+    if counted == packets::Counted::AboveLimit || rules::has_alert(state, check) {
+        let now = state.now();
+        update(state, check, |record| record.evaluate_at_us = record.evaluate_at_us.min(now));
+    }
+}
+
+/// Subtracts good runs and packets that were already counted, because their prober is sick.
 pub(crate) fn take_back(state: &mut State, span: &SlotSpan<'_>) {
+    packets::take_back(state, span);
     change_counts(state, span, |count, slots| *count = count.saturating_sub(slots));
 }
 

@@ -16,7 +16,7 @@ use probity_proto::v1::*;
 use super::evidence::{self, Evidence, Subject};
 use super::returning::{self, Awaited};
 use super::slow_zones::SlowZones;
-use super::{certificates, down_zones, mesh, pending, warnings};
+use super::{certificates, down_zones, mesh, packets, pending, warnings};
 use crate::Record;
 use crate::alerting::alerts::definitions::{probe_labels, rules_of};
 use crate::alerting::alerts::regional;
@@ -98,7 +98,8 @@ fn weigh_ticket(
         },
         Condition::CertificateExpiresWithinUs(_)
         | Condition::OverdueRenewal(_)
-        | Condition::WarningForUs(_) => absent,
+        | Condition::WarningForUs(_)
+        | Condition::Packets(_) => absent,
     }
 }
 
@@ -137,6 +138,7 @@ fn weigh(
             }
         }
         Condition::WarningForUs(for_us) => warnings::evaluate(state, subject.check, *for_us, was),
+        Condition::Packets(rule) => packets::evaluate(state, subject.check, rule, known),
     }
 }
 
@@ -207,7 +209,9 @@ fn ending_of(state: &State, check: &str, condition: &Condition, key: &Key) -> En
     let failed_us = voters.map(|voter| voter.last_bad_at_us).fold(fired_us, i64::max);
     let mut zones = state.checks.get(check).into_iter().flat_map(record::all);
     let is_removed = zones.any(|zone| !zone.is_placed && zone.removed_at_us >= failed_us);
-    if is_removed && matches!(condition, Condition::DownForUs(_)) {
+    if is_removed && matches!(condition, Condition::DownForUs(_))
+        || state.alerts.get(key).is_some_and(|alert| packets::has_lost_zone(state, check, alert))
+    {
         return Ending::ZoneRemoved;
     }
     Ending::Recovered
@@ -270,7 +274,8 @@ pub(super) fn follow_outages(state: &mut State, span: &SlotSpan<'_>) {
             Condition::SlowerThan(_)
             | Condition::CertificateExpiresWithinUs(_)
             | Condition::OverdueRenewal(_)
-            | Condition::WarningForUs(_) => None,
+            | Condition::WarningForUs(_)
+            | Condition::Packets(_) => None,
         };
         Some((alert.episode.clone(), class?))
     };
@@ -379,6 +384,7 @@ pub fn predicted_us(state: &State, namespace: &str, probe: &str, rule: &str) -> 
         Condition::CertificateExpiresWithinUs(_)
         | Condition::OverdueRenewal(_)
         | Condition::SlowerThan(_)
-        | Condition::WarningForUs(_) => None,
+        | Condition::WarningForUs(_)
+        | Condition::Packets(_) => None,
     }
 }
