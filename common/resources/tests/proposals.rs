@@ -337,3 +337,21 @@ fn proposal_is_valid_with_any_interval() {
         }
     }
 }
+
+#[test]
+fn ping_pages_when_dead_and_raises_a_ticket_when_lossy() {
+    let probe_for = |target: &str| {
+        let options = Options { name: "db".into(), ..Options::default() };
+        probe_in(&propose(&Subject::parse(target).unwrap(), &[good("")], &options).yaml)
+    };
+
+    let probe = probe_for("ping://db.test");
+
+    let alerts = Vec::from_iter(probe.alerts.iter().map(|a| (&*a.name, &*a.severity)));
+    assert_eq!(alerts, [("down", "page"), ("loss", "ticket")]);
+    let Some(Kind::Icmp(check)) = probe.kind.unwrap().kind else { panic!("not a ping") };
+    assert_eq!((probe.interval_us, check.count, check.max_loss_ppm), (10_000_000, 20, 990_000));
+    for own in ["ping://db.test?count=2", "trace://db.test"] {
+        assert_eq!(probe_for(own).alerts.len(), 1, "{own}");
+    }
+}

@@ -7,6 +7,7 @@
 pub(crate) mod content;
 mod editing;
 mod fields;
+mod ping;
 mod places;
 mod slo_policy;
 mod subject;
@@ -171,8 +172,10 @@ pub fn propose(subject: &Subject, samples: &[Sample], options: &Options) -> Prop
         draft.notes.push(MYSQL_BLOCKS.to_owned());
     }
     draft.add(format!("target: {}", quoted(subject.written_url())));
+    let measures_loss = ping::measures_loss(subject);
     if !is_domain && subject.fields["interval"].is_null() {
-        draft.add(format!("interval: {}", crate::DEFAULT_INTERVAL));
+        let interval = if measures_loss { ping::INTERVAL } else { crate::DEFAULT_INTERVAL };
+        draft.add(format!("interval: {interval}"));
     }
     let (placement, probers) = options.placement(subject, &good);
     draft.lines.extend(placement);
@@ -185,6 +188,9 @@ pub fn propose(subject: &Subject, samples: &[Sample], options: &Options) -> Prop
     }
     if is_domain {
         draft.add_domain_alerts();
+    } else if measures_loss {
+        draft.lines.extend(ping::spec_lines(subject));
+        draft.summary.push("alerts when down, or packets are lost".to_owned());
     } else {
         draft.add_alerts(subject, &good);
     }
