@@ -18,7 +18,7 @@ full_cheap=(style repository custom-resources examples)
 system_waiting=(real-weather quiet-hour soak)
 system_alone=(deny more-seeds new-seeds fuzz upgrade bad-days game-day-kills differences vm
     drills explore tutorial packages crates cross kubernetes live-burn-alerts journeys second-look
-    dashboard playwright failover own-traffic gateways zones imported-slos gatus years)
+    dashboard playwright failover own-traffic gateways zones network imported-slos gatus years)
 declare -A steps_of=(
     [basic]="style build repository ${basic_real_time[*]} ${basic_pure[*]}"
     [full]="install full-build ${full_cheap[*]} ${full_real_time[*]} ${full_browser[*]}
@@ -258,6 +258,7 @@ step_gateways() {
     with "python3 ip nginx pgbouncer redis-server openssl curl" tests/system/gateways/run
 }
 step_zones() { with "python3 ip nft nginx squid dnsmasq openssl curl" tests/system/zones/run; }
+step_network() { with "python3 ip nft mtr ping curl setpriv" tests/system/network/run; }
 step_years() { with "python3 ip openssl age-keygen" tests/system/renewal_and_restore/run; }
 step_own_traffic() { with "python3 ip dnsmasq dig" tests/system/failover/own-traffic; }
 step_journeys() { with "npm chromium" tests/runner/run test_cells test_projects test_example; }
