@@ -180,6 +180,25 @@ fn link_that_outlasts_the_outage_of_its_zone_gets_its_own_alert() {
 }
 
 #[test]
+fn silence_of_one_link_does_not_mute_its_zone() {
+    for link in ["ams-to-lon", "fra-to-lon", "par-to-lon"] {
+        let mut places = healthy(&FOUR, cut_for_a_minute("ticket"));
+        places.world.apply(Op::AddSilence(AddSilence {
+            namespace: "default".to_owned(),
+            r#match: [("target".to_owned(), link.to_owned())].into(),
+            duration_us: HOUR as u64,
+            reason: "known".to_owned(),
+            ..AddSilence::default()
+        }));
+        assert_eq!(places.world.state.silences.len(), 1);
+
+        cut(&mut places, &["-to-lon"], SILENCE);
+
+        assert_notified(places.run(200), &["NOTICE: each link of lon is down"]);
+    }
+}
+
+#[test]
 fn link_that_never_worked_is_neither_down_nor_blind_until_it_has() {
     let mut places = start(&FOUR, cut_for_a_minute("page"));
     let link = "default/sites/ams-to-par";

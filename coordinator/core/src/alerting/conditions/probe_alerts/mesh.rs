@@ -13,13 +13,14 @@ use std::collections::BTreeMap;
 
 use probity_proto::v1::probe_alert::Condition;
 use probity_proto::v1::*;
-use probity_proto::{severity, zone};
+use probity_proto::{key, severity, zone};
 
 use super::evidence::{self, CONFIRM_US, Evidence};
 use super::packets;
 use crate::alerting::AlertSource;
 use crate::checks::zones::evaluation::{Evaluation, Pattern};
 use crate::checks::{links, verdict};
+use crate::maintenance;
 use crate::state::State;
 use crate::table::path_key;
 
@@ -110,11 +111,24 @@ pub(crate) fn find_group(state: &State, check: &str, condition: &Condition) -> O
         let peers = survey_peers(state, check, zone, condition);
         peers.len() > 1 && peers.values().all(|is_affected| *is_affected)
     };
-    if let Some(zone) = [&link.to, &link.from].into_iter().find(is_cause) {
+    if let Some(zone) = [&link.to, &link.from].into_iter().find(is_cause)
+        && !is_muted_by_key(state, check)
+    {
         return Some(LinkGroup { zone: zone.clone(), peer: None });
     }
     let (first, second) = ((&link.from).min(&link.to), (&link.from).max(&link.to));
     Some(LinkGroup { zone: first.clone(), peer: Some(second.clone()) })
+}
+
+/// Whether a silence or a maintenance window names this link. Its alert must then not stand for a
+/// whole zone, because it would mute the other links too.
+fn is_muted_by_key(state: &State, check: &CheckRecord) -> bool {
+    let CheckRecord { namespace, target_key, .. } = check;
+    let mut silences = state.silences.prefix(&key::prefix(&[namespace]));
+    let windows = maintenance::all_running(state).filter(|window| window.namespace == *namespace);
+    let mut specs = windows.filter_map(|window| window.spec.as_ref());
+    silences.any(|silence| silence.r#match.get("target") == Some(target_key))
+        || specs.any(|spec| spec.targets.contains(target_key))
 }
 
 /// Whether the two zones of a group both have other links with results, and none is affected.
