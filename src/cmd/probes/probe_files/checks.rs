@@ -32,7 +32,7 @@ pub(super) enum Planned {
     Known(Finding),
 }
 
-/// Returns the selected probes, of which at least one is not a push check.
+/// Returns the selected probes, of which at least one needs no server.
 pub(super) fn read_probes(args: &ProbeFilesArgs, global: &Global) -> Result<Vec<Probe>, Fail> {
     let values = parameters::read(&args.set)?;
     let wanted = args.selector.as_deref().map(selector).transpose()?.unwrap_or_default();
@@ -60,17 +60,20 @@ pub(super) fn read_probes(args: &ProbeFilesArgs, global: &Global) -> Result<Vec<
             probes.push(Probe { id, spec });
         }
     }
-    if probes.iter().all(|probe| is_push(&probe.spec)) {
+    if probes.iter().all(|probe| explain_skip(&probe.spec).is_some()) {
         let mut message = "nothing to run: the files have no Probe".to_owned();
         message.extend(args.selector.iter().map(|labels| format!(" with the labels {labels}")));
-        message.extend(probes.first().map(|_| ", except push checks"));
+        message.extend(probes.first().map(|_| ", except push checks and meshes"));
         return Err(Fail::misuse(message));
     }
     Ok(probes)
 }
 
-fn is_push(spec: &ProbeSpec) -> bool {
-    lower::push(spec.kind.as_ref()).is_some()
+fn explain_skip(spec: &ProbeSpec) -> Option<&'static str> {
+    if lower::push(spec.kind.as_ref()).is_some() {
+        return Some("a push check waits for a job, so it needs a server");
+    }
+    probity_proto::mesh::is_mesh(spec).then_some("a mesh pings its probers, so it needs a server")
 }
 
 /// Returns at least one entry for each probe.
@@ -84,8 +87,8 @@ async fn plan_probe(
     Probe { id, spec }: &Probe,
     discovery: &LocalDiscovery,
 ) -> Vec<(CheckId, Planned)> {
-    if is_push(spec) {
-        return vec![(id.clone(), Planned::Known(Finding::Push))];
+    if let Some(why) = explain_skip(spec) {
+        return vec![(id.clone(), Planned::Known(Finding::Skipped(why)))];
     }
     let not_run = |why: String| (id.clone(), Planned::Known(Finding::NotRun(why)));
     let found = match spec.discovery {

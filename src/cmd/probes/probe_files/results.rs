@@ -35,8 +35,8 @@ pub(super) enum Finding {
     Ran(Box<CheckSpec>, Box<RunResult>),
     /// Why no run began.
     NotRun(String),
-    /// A push check sends no request.
-    Push,
+    /// Why the probe can run only with a server.
+    Skipped(&'static str),
 }
 
 pub(super) struct CheckResult {
@@ -63,7 +63,7 @@ impl CheckResult {
                 Class::Missed => CaseResult::Unknown,
             },
             Finding::NotRun(_) => CaseResult::Unknown,
-            Finding::Push => CaseResult::Skipped,
+            Finding::Skipped(_) => CaseResult::Skipped,
         }
     }
 
@@ -71,7 +71,7 @@ impl CheckResult {
         let (spec, run) = match &self.finding {
             Finding::Ran(spec, run) => (spec, run),
             Finding::NotRun(why) => return why.clone(),
-            Finding::Push => return "a push check waits for a job, so it needs a server".into(),
+            Finding::Skipped(why) => return (*why).to_owned(),
         };
         let (kind, target) = probe::target(spec);
         let mut message = format!("{kind} {target}  {}", seconds(run.duration.as_secs_f64()));
@@ -101,14 +101,14 @@ impl CheckResult {
                 lines.extend(own_runner::lines(run).iter().map(|line| Line::from(line).indented()));
                 lines
             }
-            Finding::NotRun(_) | Finding::Push => Vec::new(),
+            Finding::NotRun(_) | Finding::Skipped(_) => Vec::new(),
         }
     }
 
     pub(super) fn json(&self) -> Value {
         let mut item = match &self.finding {
             Finding::Ran(spec, run) => probe::json(spec, run),
-            Finding::NotRun(_) | Finding::Push => {
+            Finding::NotRun(_) | Finding::Skipped(_) => {
                 json!({"outcome": word(self.result()), "message": self.message()})
             }
         };
