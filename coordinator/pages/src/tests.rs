@@ -283,6 +283,7 @@ fn pages_for(site: Site, change: impl Fn(&mut Value)) -> Vec<(&'static str, Stri
         ..Overview::default()
     };
     let one = ProbePage {
+        target: None,
         source: ProbeSource::LostFile,
         version: 1,
         episodes: List::default(),

@@ -91,8 +91,8 @@ impl Paths {
         };
         let counts = run.packets.as_ref().and_then(|packets| packets.counts).unwrap_or_default();
         let round_trip_us = run.duration.as_micros() as u64;
-        let replies = Some(Replies { ttl: run.trail.reply_ttl, round_trip_us })
-            .filter(|_| counts.received > 0);
+        let replies =
+            (counts.received > 0).then_some(Replies { ttl: run.trail.reply_ttl, round_trip_us });
         if ping.is_link
             && watch.is_trace_due(replies, now_us)
             && let Some(task) = task(&self.traces)

@@ -15,7 +15,7 @@ pub use period::Period;
 use period::Steps;
 use probity_api::{Answer, History};
 use probity_coordinator_node::{Live, ProposeError};
-use probity_core::history::{Piece, Selection, Times};
+use probity_core::history::{Selection, Times};
 use probity_core::{State, checks, resource_key};
 use probity_proto::ResourceKind;
 use probity_proto::check::CheckName;
