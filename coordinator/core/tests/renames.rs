@@ -437,6 +437,24 @@ fn slo_that_is_created_again_continues_its_open_period() {
 }
 
 #[test]
+fn time_without_an_slo_does_not_shrink_its_budget() {
+    let spent_ppm = |minutes_deleted| {
+        let mut site = Site::new(vec![probe("shop", 30 * S), slo("shop", "shop", 0)]);
+        site.run(10, Reason::StatusMismatch);
+        site.world.delete("SLO", "shop");
+        site.run(minutes_deleted, Reason::Good);
+        site.world.put(vec![slo("shop", "shop", 0)]);
+        site.run(10, Reason::Good);
+        let periods = periods::report(&site.world.state, "default", "shop");
+        periods.last().expect("a month").totals.spent_ppm
+    };
+
+    let [without, with] = [0, 20].map(spent_ppm);
+
+    assert!(without > 0 && with.abs_diff(without) < without / 20, "{with} instead of {without}");
+}
+
+#[test]
 fn rename_to_a_name_that_was_taken_meanwhile_changes_nothing() {
     let mut world = World::new();
     world.put(vec![probe("shop", S)]);

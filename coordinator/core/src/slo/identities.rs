@@ -16,6 +16,9 @@ use crate::state::slos::{self, SEPARATOR};
 use crate::state::{Rule, State, resource_key, shares};
 use crate::table::{Key, Record, path_key};
 
+/// A ledger remembers this many times in which its objective was deleted.
+const ABSENCES_KEPT: usize = 32;
+
 /// The cluster can have this many ledgers more than resources and objectives. Beyond that, the
 /// namespace with the most deleted objectives loses the oldest of them.
 const DELETED_MAX: usize = 10_000;
@@ -71,6 +74,10 @@ pub(super) fn revive(state: &mut State, key: &str) {
         if has_only_periods(ledger) {
             ledger.created_at_us = now;
             ledger.planned_through_us = now;
+        }
+        ledger.absences_us.insert(ledger.deleted_at_us, now);
+        if ledger.absences_us.len() > ABSENCES_KEPT {
+            ledger.absences_us.pop_first();
         }
         let final_until_us = (ledger.deleted_at_us - periods::SETTLE_US).max(ledger.created_at_us);
         for period in ledger.periods.iter_mut().filter(|period| period.end_us > final_until_us) {

@@ -234,8 +234,12 @@ fn of_buckets(state: &State, ledger: &LedgerRecord, period: &Period) -> PeriodTo
         Some(_) => all.planned,
         None => {
             let from_us = time.start.max(first_us).max(ledger.created_at_us);
+            let until_us = time.end.min(end_us);
+            let overlap_us =
+                |(start, end): (&i64, &i64)| (until_us.min(*end) - from_us.max(*start)).max(0);
+            let absent_us: i64 = ledger.absences_us.iter().map(overlap_us).sum();
             let runs = all.good + all.bad;
-            scaled((time.end.min(end_us) - from_us).max(0) as u64, runs, runs + all.missed)
+            scaled((until_us - from_us - absent_us).max(0) as u64, runs, runs + all.missed)
         }
     };
     let unit = ledger.feed.as_ref().map_or(CountUnit::Runs, Feed::unit);
