@@ -215,3 +215,31 @@ fn prober_that_reports_no_packets_does_not_get_the_check() {
 
     assert_eq!(places.world.runners("default/db"), ["fra"]);
 }
+
+#[test]
+fn ticket_waits_for_the_hop_of_its_loss_but_not_for_ever() {
+    for (is_located, minutes) in [(true, 1), (false, 6)] {
+        let ticket = ProbeAlert { severity: "ticket".to_owned(), ..page("loss", loss_above()) };
+        let mut places = watching(vec![ticket, down_for(60)]);
+        lose(&mut places, &["fra"], 300_000);
+        assert_eq!(pass_minutes(&mut places, 4), NOTHING);
+        assert!(is_firing(&places));
+
+        if is_located {
+            let hop = |number: u8| Some(PathHop::new(number.into(), [10, 0, 0, number].into()));
+            let at_us = places.world.time_us;
+            let loss = Some(LossOrigin { at_us, last_clean: hop(2), first_lossy: hop(3) });
+            places.world.pass(10 * S);
+            let a = places.world.open("default/db", "fra").expect("an assignment");
+            let mut row = places.world.next_row("fra", a.id, a.next_n, &[(1, Reason::Good)]);
+            row.packets = vec![Network::new(1).ping(&a, a.next_n, Reason::Good)];
+            row.path = Some(Box::new(PathReport { loss, ..PathReport::default() }));
+            places.world.rows(vec![row]);
+        }
+
+        assert_one(pass_minutes(&mut places, minutes), "% of the packets from fra to db are lost");
+        let episode = places.world.state.episodes.iter().next().expect("an alert");
+        let description = &places.world.texts(episode)["description"];
+        assert_eq!(description.contains("begins at hop 3 (10.0.0.3)"), is_located, "{description}");
+    }
+}

@@ -3,6 +3,10 @@
 //! It waits for its route's `groupWait`. The runs of twenty probes are spread over an interval, so
 //! their alerts about one failure are too. A message therefore also waits for the alerts that are
 //! about to join it, for at most one interval and 30 s. A failure of one target waits for nothing.
+//!
+//! A ticket about packet loss should name the hop, which takes a prober minutes to find. It waits
+//! for that until the loss has lasted for four fifths of the rule's window, and for at most
+//! 5 minutes. An urgent alert never waits for it (rule R20).
 
 use std::collections::BTreeMap;
 
@@ -18,12 +22,16 @@ use crate::alerting::alerts::failure::HasFailure;
 use crate::alerting::conditions::probe_alerts;
 use crate::alerting::outages::subjects;
 use crate::alerting::recipients::routes;
+use crate::checks::{links, paths};
 use crate::state::{Rule, State};
 use crate::table::{Key, Record};
 
 const WAIT_MAX_US: u64 = 30 * SECOND_US as u64;
 /// A report can be this late.
 const REPORT_US: u64 = SECOND_US as u64;
+const SURVEY_WAIT_MAX_US: u64 = 300 * SECOND_US as u64;
+/// How often a ticket looks for the result of a survey.
+const SURVEY_POLL_US: u64 = 5 * SECOND_US as u64;
 
 /// Whether a message is due. Each of its lines comes with the time since which it waits.
 pub(super) fn is_complete(
@@ -45,6 +53,9 @@ pub(super) fn is_complete(
     if !state.follows(Rule::OneKeyPerFailure) {
         return true;
     }
+    if waiting.iter().all(|(line, _)| awaits_survey(state, line.episode)) {
+        return timers.has_passed(state.now(), SURVEY_POLL_US);
+    }
     let episode = first.episode;
     let checks = subjects::checks_of(state, &episode.namespace, episode.source());
     let wait_us = checks.first().map_or(0, |check| check.interval_us.min(WAIT_MAX_US) + REPORT_US);
@@ -54,6 +65,28 @@ pub(super) fn is_complete(
     }
     // An alert that stays away causes no event.
     timers.has_passed(state.now(), until_us.abs_diff(state.now()).min(2 * REPORT_US))
+}
+
+/// Whether an episode is a ticket about packet loss that may still get its hop in time.
+fn awaits_survey(state: &State, episode: &EpisodeRecord) -> bool {
+    let Some(evidence) = episode.evidence.as_ref() else { return false };
+    let Some(Problem::Packets(packets)) = &evidence.problem else { return false };
+    let Some(rule) = packets.rule.filter(|rule| rule.measure() == PacketMeasure::Loss) else {
+        return false;
+    };
+    let wait_us = (rule.window_us / 5 * 4).saturating_sub(packets.period_us);
+    let until_us = episode.fired_at_us.saturating_add_unsigned(wait_us.min(SURVEY_WAIT_MAX_US));
+    if episode.is_urgent() || state.now() >= until_us {
+        return false;
+    }
+    let mut checks = subjects::checks_of(state, &episode.namespace, episode.source());
+    if let Some((own, group)) = checks.first().copied().zip(evidence.links.as_deref()) {
+        let members = links::proven(state, own).filter(|(link, _)| group.contains(link));
+        checks = members.map(|(_, check)| check).collect();
+    }
+    !checks.iter().any(|check| {
+        paths::all(check).any(|(zone, _)| paths::present_loss(state, check, zone).is_some())
+    })
 }
 
 /// Whether another alert for the same people may fire by `until_us`, about the same trouble.
