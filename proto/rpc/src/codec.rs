@@ -104,6 +104,8 @@ enum Part {
     Trial,
     Look,
     ExtraRun,
+    Path,
+    PathChange,
     Heartbeat,
     Pods,
     /// A message whose own lists are counted, and whose items have none.
@@ -125,6 +127,10 @@ impl Part {
             (Part::Hello, 6) => Some(Part::Capability),
             (Part::Detail | Part::Capability | Part::Trial, 510) => Some(Part::Flat),
             (Part::Row, 610) => Some(Part::Look),
+            (Part::Row, 1780) => Some(Part::Path),
+            (Part::Path, 2) => Some(Part::PathChange),
+            (Part::Path, 1) | (Part::PathChange, 1 | 2) => Some(Part::Flat),
+            (Part::Path | Part::PathChange, _) => None,
             (Part::Message, 2) => Some(Part::Heartbeat),
             (Part::Heartbeat, 9) => Some(Part::Pods),
             // A finding, a pod, and the report of a fault.
