@@ -117,6 +117,12 @@ impl Limit {
         !self.is_clear(sum(buckets.iter().rev().take(NEWEST_BUCKETS)))
     }
 
+    /// Whether the problem has stopped. At 5 %, one bucket in 30 has hardly any loss by chance, and
+    /// the newest one may just have begun. So this needs an additional bucket.
+    pub(super) fn has_stopped(self, buckets: &[Bucket]) -> bool {
+        !self.goes_on(buckets) && self.is_clear(sum(buckets.iter().rev().take(NEWEST_BUCKETS + 1)))
+    }
+
     pub(super) fn fires(self, buckets: &[Bucket]) -> bool {
         self.goes_on(buckets) && ends(buckets).any(|end| self.proves(end))
     }

@@ -123,7 +123,7 @@ pub(crate) fn measure(state: &State, check: &str, group: Option<&LinkGroup>, fou
     let zones = read(state, check, &rule);
     let shows_problem = |name: &str, zone: &Zone| {
         let is_named = found.zones.iter().any(|named| named == name);
-        let goes_on = is_named && limit.goes_on(&zone.buckets);
+        let goes_on = is_named && !limit.has_stopped(&zone.buckets);
         zone.is_current && (goes_on || limit.fires(&zone.buckets))
     };
     if !zones.iter().any(|(name, zone)| shows_problem(name, zone)) {
