@@ -20,8 +20,10 @@ pub(super) fn build(state: &State, namespace: String, probe: String) -> Mesh {
     let mut assessor = Assessor::default();
     let mut zones = BTreeSet::new();
     let mut all = Vec::new();
+    let mut created_at_us = state.now();
     for check in checks::records_of_probe(state, &namespace, &probe) {
         let Some(link) = links::of(check) else { continue };
+        created_at_us = created_at_us.min(check.created_at_us);
         zones.extend([link.from.clone(), link.to.clone()]);
         // The probers of `up` are one zone with three labels.
         let by_label = history::recent_packets(state, &check.check, since_us..i64::MAX);
@@ -35,5 +37,5 @@ pub(super) fn build(state: &State, namespace: String, probe: String) -> Mesh {
         });
     }
     let zones = zones.into_iter().collect();
-    Mesh { namespace, probe, zones, since: timestamp(since_us), links: all }
+    Mesh { namespace, probe, zones, since: timestamp(since_us.max(created_at_us)), links: all }
 }
