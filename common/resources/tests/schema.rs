@@ -118,7 +118,8 @@ fn probe_forms() -> Vec<(Value, &'static str)> {
     let plugin = json!({"command": {"name": "a"}, "alerts": [{"warningFor": "1m"}]});
     let icmp = json!({"host": "example.com", "count": 20});
     let ping = json!({"icmp": icmp, "alerts": [{"lossAbove": "2%"}]});
-    vec![(drill, "/drill"), (plugin, "/alerts/0"), (ping, "/alerts/0")]
+    let mesh = json!({"icmp": {}, "targets": {"probers": {}}});
+    vec![(drill, "/drill"), (plugin, "/alerts/0"), (ping, "/alerts/0"), (mesh, "/targets")]
 }
 
 struct Comparison {

@@ -7,12 +7,12 @@ fn sources_of_targets() {
     check(
         "targets: {}\ntcp: {}",
         &["1:10: spec.targets: the source of the targets is missing (expected one of static, \
-             httpSD, fileSD, dnsSRV, kubernetes)"],
+             httpSD, fileSD, dnsSRV, kubernetes, probers)"],
     );
     check(
         "targets: {static: [], fileSD: {files: [a.json]}}\ntcp: {}",
         &["1:31: spec.targets.fileSD: several sources of targets are given (keep one of static, \
-             httpSD, fileSD, dnsSRV, kubernetes)"],
+             httpSD, fileSD, dnsSRV, kubernetes, probers)"],
     );
     check(
         "targets: {httpSD: {url: inventory}}\ntcp: {}",

@@ -8,6 +8,7 @@ use probity_proto::v1::*;
 
 use crate::define::*;
 use crate::kinds::burn_rate_policy::severity;
+use crate::read::At;
 
 /// The minimum number of runs per prober in the window of a `slowerThan` alert.
 const WINDOW_RUNS_MIN: u64 = 2;
@@ -193,10 +194,9 @@ fn packet_rule(
         PacketMeasure::Jitter => ("jitterAbove", "expected for example 30ms"),
     };
     let count = match spec.kind.as_ref().and_then(|kind| kind.kind.as_ref()) {
-        Some(check_kind::Kind::Icmp(check)) if !check.only_traces() => check.count,
+        Some(check_kind::Kind::Icmp(check)) => check.count,
         Some(_) => {
-            let hint = "add a probe with the target ping://HOST";
-            f.here.reject(errors, key, "only a ping probe counts packets", hint);
+            f.here.reject(errors, key, NEEDS_PING, ADD_PING);
             return Condition::Packets(rule);
         }
         None => return Condition::Packets(rule),
@@ -213,6 +213,24 @@ fn packet_rule(
         check_packet_window(f, rule, count.into(), spec.interval_us.max(1), errors);
     }
     Condition::Packets(rule)
+}
+
+const NEEDS_PING: &str = "only a ping probe counts packets";
+const ADD_PING: &str = "add a probe with the target ping://HOST";
+
+/// Rejects the alerts on packets in the `spec` of a trace, whose fields are those of a ping.
+pub(super) fn reject_packet_rules(spec: &At<'_>, errors: &mut ValidationErrors) -> Option<()> {
+    let alerts = spec.node.get("alerts").and_then(|list| list.items().ok()).unwrap_or_default();
+    for (index, alert) in alerts.iter().enumerate() {
+        for key in ["lossAbove", "jitterAbove"] {
+            if let Some(limit) = alert.get(key).filter(|limit| !limit.is_null()) {
+                let path = format!("{}.alerts[{index}].{key}", spec.path);
+                errors.add(&path, limit.place(), NEEDS_PING, ADD_PING);
+                return None;
+            }
+        }
+    }
+    Some(())
 }
 
 /// Rejects a window in which one prober has too few runs or packets to tell the limit from chance.

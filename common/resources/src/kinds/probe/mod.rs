@@ -201,6 +201,9 @@ pub(crate) fn spec() -> Type<ProbeSpec> {
         let expanded = schemes::expand(&at, kind, errors)?;
         let at = At { path: at.path, node: &expanded.spec };
         secrets::check_places(&at, errors);
+        if expanded.only_traces {
+            alerts::reject_packet_rules(&at, errors)?;
+        }
         let mut spec = probe.read(&at, errors)??;
         if let Some(Kind::Icmp(IcmpCheck { trace: Some(trace), .. })) =
             &mut spec.kind.as_mut()?.kind
