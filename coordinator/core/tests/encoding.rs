@@ -78,6 +78,7 @@ fn filled(descriptor: &MessageDescriptor, variant: usize, seed: &mut u64) -> Dyn
                 Value::String(s) => MapKey::String(s),
                 Value::U32(n) => MapKey::U32(n),
                 Value::U64(n) => MapKey::U64(n),
+                Value::I64(n) => MapKey::I64(n),
                 other => panic!("unsupported map key {other:?}"),
             };
             Value::Map([(key, single(&entry.map_entry_value_field(), variant, seed))].into())

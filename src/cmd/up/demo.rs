@@ -247,7 +247,7 @@ mod tests {
             "default",
         );
         assert!(parsed.problems.is_empty(), "{:?}", parsed.problems);
-        assert_eq!(parsed.resources.len(), 12);
+        assert_eq!(parsed.resources.len(), 13);
 
         let text = Demo { can_ping: false, ..demo }.resources(at(6)).text;
         assert!(!text.contains("shop-ping"), "{text}");

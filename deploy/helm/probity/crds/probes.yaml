@@ -62,7 +62,7 @@ spec:
             nullable: true
             properties:
               alerts:
-                description: "Alerts that need no SLO. Each target has alerts of its own. Items: at most 20. Exactly one of downFor, certificateExpiresWithin, slowerThan, warningFor."
+                description: "Alerts that need no SLO. Each target has alerts of its own. Items: at most 20. Exactly one of downFor, certificateExpiresWithin, slowerThan, warningFor, lossAbove, jitterAbove."
                 items:
                   nullable: true
                   properties:
@@ -80,11 +80,19 @@ spec:
                       nullable: true
                       type: string
                     for:
-                      description: "For slowerThan: the time over which the runs are counted; at least two intervals. Default: 10m, or two intervals if that is longer."
+                      description: "The time over which runs or packets are counted: at least two intervals for slowerThan, and five for lossAbove and jitterAbove. Default: 10m, or that minimum if it is longer."
+                      nullable: true
+                      type: string
+                    jitterAbove:
+                      description: "For pings: alerts when the mean difference between consecutive round trips from a zone is clearly above this."
+                      nullable: true
+                      type: string
+                    lossAbove:
+                      description: "For pings: alerts when a zone loses clearly more than this share of its packets."
                       nullable: true
                       type: string
                     name:
-                      description: "Name of the alert: `probity alert explain PROBE/NAME`. Required if two alerts have the same kind of condition. Default: down, certificate, slow or warning."
+                      description: "Name of the alert: `probity alert explain PROBE/NAME`. Required if two alerts have the same kind of condition. Default: down, certificate, slow, warning, loss or jitter."
                       nullable: true
                       x-kubernetes-preserve-unknown-fields: true
                     percentile:
@@ -2274,6 +2282,23 @@ spec:
                     description: "Maximum number of discovered targets. If more are found, the discovery fails and the previous targets stay. Range: 1 to 10000. Default: 1000."
                     nullable: true
                     type: integer
+                  probers:
+                    description: >-
+                      Makes the probe a mesh of the selected probers; {} selects all. Each of their
+                      zones pings each other zone, and each such link is a target with a key such as
+                      ams-to-lon.
+                    nullable: true
+                    properties:
+                      matchLabels:
+                        additionalProperties:
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        description: Labels that a prober must have.
+                        nullable: true
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   static:
                     description: "A fixed list of targets. Items: at most 10000."
                     items:
@@ -2310,12 +2335,16 @@ spec:
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   dialogue:
-                    description: "Steps instead of send and expect. Later steps can use named groups of expect as $(captures.NAME). Items: at most 100. Exactly one of send, expect, startTls: true."
+                    description: "Steps instead of send and expect. Later steps can use named groups of expect as $(captures.NAME). Items: at most 100. Exactly one of send, sendHex, expect, expectHex, startTls: true."
                     items:
                       nullable: true
                       properties:
                         expect:
                           description: Regular expression that the received data must match.
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
+                        expectHex:
+                          description: Bytes that the received data must contain, as hexadecimal digits.
                           nullable: true
                           x-kubernetes-preserve-unknown-fields: true
                         send:
@@ -2329,6 +2358,10 @@ spec:
                               nullable: true
                               x-kubernetes-preserve-unknown-fields: true
                           x-kubernetes-preserve-unknown-fields: true
+                        sendHex:
+                          description: Bytes to send, as hexadecimal digits.
+                          nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
                         startTls:
                           description: Continue with TLS.
                           nullable: true
@@ -2339,6 +2372,12 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                   expect:
                     description: Regular expression that the received data must match.
+                    nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  expectHex:
+                    description: >-
+                      Bytes that the received data must contain, as hexadecimal digits. An
+                      alternative to expect.
                     nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   lines:
@@ -2381,6 +2420,10 @@ spec:
                           or SECRET/KEY in Kubernetes. Required.
                         nullable: true
                         x-kubernetes-preserve-unknown-fields: true
+                    x-kubernetes-preserve-unknown-fields: true
+                  sendHex:
+                    description: Bytes to send, as hexadecimal digits. An alternative to send.
+                    nullable: true
                     x-kubernetes-preserve-unknown-fields: true
                   starttls:
                     description: "Start in plain text, and switch to TLS with this protocol. Values: smtp, imap, pop3, ftp, ldap, postgres."
