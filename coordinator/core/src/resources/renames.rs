@@ -52,6 +52,10 @@ pub(crate) fn request_of(check: CheckSpec) -> CheckSpec {
         let job = PushCheck { token_secret_ref, ..PushCheck::default() };
         kind = Some(CheckKind { kind: Some(check_kind::Kind::Push(job)) });
     }
+    if let Some(CheckKind { kind: Some(check_kind::Kind::Icmp(ping)) }) = &mut kind {
+        // This follows from the alert rules.
+        ping.locates_loss = false;
+    }
     CheckSpec { kind, net, invert, fail_on, ..CheckSpec::default() }
 }
 
