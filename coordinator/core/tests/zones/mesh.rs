@@ -180,6 +180,26 @@ fn link_that_outlasts_the_outage_of_its_zone_gets_its_own_alert() {
 }
 
 #[test]
+fn alert_of_a_zone_narrows_to_its_own_link_and_hides_no_later_cut() {
+    let mut places = healthy(&FOUR, cut_for_a_minute("ticket"));
+    let mut all = vec!["ams-to-lon", "fra-to-lon", "par-to-lon"];
+    cut(&mut places, &all, SILENCE);
+    assert_notified(places.run(120), &["NOTICE: each link of lon is down"]);
+    let first = places.world.state.episodes.iter().next().expect("an alert").slo.clone();
+    all.retain(|link| !first.ends_with(link));
+
+    cut(&mut places, &all, Reason::Good);
+    let notified = places.run(200);
+    let open = places.world.state.episodes.iter().filter(|episode| episode.resolved_at_us == 0);
+    let open = Vec::from_iter(open.map(|episode| places.world.texts(episode)["summary"].clone()));
+    assert_notified(open, &["the link between "]);
+    assert!(notified.iter().all(|heading| !heading.starts_with("RESOLVED")), "{notified:?}");
+
+    cut(&mut places, &all[..1], SILENCE);
+    assert_notified(places.run(120), &["NOTICE: the link between "]);
+}
+
+#[test]
 fn silence_of_one_link_does_not_mute_its_zone() {
     for link in ["ams-to-lon", "fra-to-lon", "par-to-lon"] {
         let mut places = healthy(&FOUR, cut_for_a_minute("ticket"));

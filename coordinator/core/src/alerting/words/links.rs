@@ -4,7 +4,6 @@ use probity_proto::v1::*;
 use probity_proto::zone;
 
 use crate::alerting::HasSource;
-use crate::alerting::alerts::definitions::rules_of;
 use crate::alerting::conditions::probe_alerts::mesh;
 use crate::alerting::outages::subjects;
 use crate::state::State;
@@ -39,6 +38,5 @@ pub(super) fn complete_finding(
 fn are_others_clean(state: &State, episode: &EpisodeRecord) -> Option<bool> {
     let group = group_of(episode)?;
     let check = *subjects::checks_of(state, &episode.namespace, episode.source()).first()?;
-    let rule = rules_of(state, &check.check).iter().find(|rule| rule.name == episode.rule)?;
-    Some(mesh::are_others_clean(state, check, group, rule.condition.as_ref()?))
+    Some(mesh::are_others_clean(state, check, group))
 }

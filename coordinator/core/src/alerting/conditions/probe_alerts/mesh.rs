@@ -3,7 +3,8 @@
 //! A bad link fails in both directions, and a bad zone fails a row and a column of the matrix. The
 //! first link that reaches a rule's limit fires for a group: both links between its two zones, or
 //! all links of one zone if each of them is affected. The others need not have reached the limit
-//! yet. They fire no alert of their own while that alert fires.
+//! yet. They fire no alert of their own while that alert fires. If a zone recovers except for
+//! that first link, an alert about the link replaces the one about the zone.
 //!
 //! A zone whose probers are all silent or unhealthy has a ticket about them. Its links add no
 //! second ticket, unless another link shows that the zone still responds. An urgent rule fires in
@@ -18,6 +19,7 @@ use probity_proto::{key, severity, zone};
 use super::evidence::{self, CONFIRM_US, Evidence};
 use super::packets;
 use crate::alerting::AlertSource;
+use crate::alerting::alerts::definitions::rules_of;
 use crate::checks::zones::evaluation::{Evaluation, Pattern};
 use crate::checks::{links, verdict};
 use crate::maintenance;
@@ -131,18 +133,57 @@ fn is_muted_by_key(state: &State, check: &CheckRecord) -> bool {
         || specs.any(|spec| spec.targets.contains(target_key))
 }
 
-/// Whether the two zones of a group both have other links with results, and none is affected.
-pub(crate) fn are_others_clean(
-    state: &State,
-    check: &CheckRecord,
-    group: &LinkGroup,
-    condition: &Condition,
-) -> bool {
+/// Whether a zone's alert is only about some of its links now: its own link still has the problem,
+/// and all links to one of the other zones have recovered for good.
+pub(super) fn has_narrowed(state: &State, check: &str, rule: &ProbeAlert) -> bool {
+    let Some(check) = state.checks.get(check).filter(|check| links::of(check).is_some()) else {
+        return false;
+    };
+    let group = firing_group(state, check, rule).filter(|group| group.peer.is_none());
+    let Some((group, condition)) = group.zip(rule.condition.as_ref()) else { return false };
+    let mut peers = BTreeMap::new();
+    for (link, other) in links::proven(state, check) {
+        if let Some(peer) = link.peer_of(&group.zone) {
+            *peers.entry(peer).or_insert(true) &= has_recovered(state, other, condition);
+        }
+    }
+    peers.values().any(|has_recovered| *has_recovered)
+        && is_affected(state, check, condition) == Some(true)
+}
+
+/// Whether a link has been without the problem of a rule for so long that the others would have
+/// recovered too, if they had been repaired together.
+fn has_recovered(state: &State, check: &CheckRecord, condition: &Condition) -> bool {
+    let settled_us = check.verdict_since_us.saturating_add_unsigned(recovery_us(state, check));
+    check.verdict() == Verdict::Up
+        && settled_us <= state.now()
+        && match condition {
+            Condition::DownForUs(_) => is_affected(state, check, condition) == Some(false),
+            Condition::SlowerThan(rule) => {
+                evidence::count_slow(state, &check.check, rule).slow == 0
+            }
+            Condition::Packets(rule) => packets::is_clean(state, check, rule),
+            Condition::CertificateExpiresWithinUs(_)
+            | Condition::OverdueRenewal(_)
+            | Condition::WarningForUs(_) => false,
+        }
+}
+
+/// Whether the two zones of a group both have other links, which are all up, and which no rule of
+/// the probe finds affected.
+pub(crate) fn are_others_clean(state: &State, check: &CheckRecord, group: &LinkGroup) -> bool {
     let Some(peer) = &group.peer else { return false };
-    [(&group.zone, peer), (peer, &group.zone)].into_iter().all(|(zone, other_end)| {
-        let mut peers = survey_peers(state, check, zone, condition);
-        peers.remove(other_end.as_str());
-        !peers.is_empty() && !peers.values().any(|is_affected| *is_affected)
+    let rules = rules_of(state, &check.check);
+    let is_clean = |other: &CheckRecord| {
+        let mut conditions = rules.iter().filter_map(|rule| rule.condition.as_ref());
+        other.verdict() == Verdict::Up
+            && conditions.all(|condition| is_affected(state, other, condition) != Some(true))
+    };
+    [&group.zone, peer].into_iter().all(|zone| {
+        let mut others = links::proven(state, check)
+            .filter(|(link, _)| link.peer_of(zone).is_some() && !group.contains(link))
+            .peekable();
+        others.peek().is_some() && others.all(|(_, other)| is_clean(other))
     })
 }
 
@@ -157,6 +198,7 @@ fn survey_peers<'a>(
     for (link, other) in links::proven(state, check) {
         if let Some(peer) = link.peer_of(zone)
             && !state.blind_checks.holds(&other.check)
+            && maintenance::pause_of_check(state, other).is_none()
             && let Some(is_affected) = is_affected(state, other, condition)
         {
             *peers.entry(peer).or_default() |= is_affected;

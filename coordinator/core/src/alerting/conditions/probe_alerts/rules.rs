@@ -62,6 +62,10 @@ fn evaluate_rule(state: &mut State, subject: &Subject<'_>, rule: &ProbeAlert) ->
     }
     let key = subject.key(&rule.name);
     let evidence = weigh(state, subject, condition, state.alerts.get(&key));
+    if matches!(evidence, Evidence::Holds { .. }) && mesh::has_narrowed(state, subject.check, rule)
+    {
+        end(state, &key, Ending::Replaced);
+    }
     let evidence = mesh::unless_reported(state, subject.check, rule, evidence);
     let again_at = follow_evidence(state, subject, rule, evidence);
     let name = regional::name(&rule.name);
@@ -321,7 +325,7 @@ fn end(state: &mut State, key: &Key, ending: Ending) {
         let verb = if is_deleted {
             "was deleted"
         } else if ending == Ending::Replaced {
-            "has widened"
+            if regional::is_name(&alert.rule) { "has widened" } else { "has narrowed" }
         } else if ending == Ending::ZoneRemoved {
             "ended because a failing zone was removed"
         } else {

@@ -24,7 +24,7 @@ use crate::table::path_key;
 use excess::Limit;
 use window::Outages;
 pub(super) use zones::evaluate;
-pub(crate) use zones::{has_lost_zone, is_affected, measure};
+pub(crate) use zones::{has_lost_zone, is_affected, is_clean, measure};
 
 /// Whether any of the counted runs exceeds the limit of a rule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

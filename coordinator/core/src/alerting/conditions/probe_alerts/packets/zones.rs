@@ -111,7 +111,15 @@ pub(in crate::alerting::conditions::probe_alerts) fn evaluate(
 pub(crate) fn is_affected(state: &State, check: &CheckRecord, rule: &PacketRule) -> Option<bool> {
     let zones = read(state, check, rule);
     let current = zones.values().filter(|zone| zone.is_current);
-    current.map(|zone| Limit::of(rule).is_likely(&zone.buckets)).max()
+    let limit = Limit::of(rule);
+    current.map(|zone| limit.is_likely(&zone.buckets) && !limit.has_stopped(&zone.buckets)).max()
+}
+
+/// Whether a link of a mesh has current packets, and no sign of the problem in its whole window.
+pub(crate) fn is_clean(state: &State, check: &CheckRecord, rule: &PacketRule) -> bool {
+    let zones = read(state, check, rule);
+    zones.values().any(|zone| zone.is_current)
+        && zones.values().all(|zone| !Limit::of(rule).is_likely(&zone.buckets))
 }
 
 /// Puts the present packets into the evidence of an alert: those of the zones with the problem
