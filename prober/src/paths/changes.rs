@@ -54,7 +54,7 @@ impl KnownPaths {
     pub(super) fn add(&mut self, trace: TracedPath, reach: Reach) -> Option<PathChange> {
         if !trace.hops.iter().any(|hop| self.is_novel(hop)) {
             // A trace that ends early may have ended before the new router.
-            if reach == Reach::Target {
+            if reach == Reach::Target && !self.has_lost_end(&trace) {
                 self.streak.push(trace);
                 self.learn_streak();
             }
@@ -77,6 +77,16 @@ impl KnownPaths {
         self.learn_streak();
         let after = self.present.clone().map(|path| TracedPath { at_us, ..path });
         Some(PathChange { before, after, ..PathChange::default() })
+    }
+
+    /// Whether a trace has lost the target's first reply, and so shows the target too far away.
+    fn has_lost_end(&self, trace: &TracedPath) -> bool {
+        let known = self.present.as_ref().and_then(|path| path.hops.last());
+        known.zip(trace.hops.last()).is_some_and(|(known, end)| {
+            end.address == known.address
+                && end.number > known.number
+                && trace.hop(known.number).is_none()
+        })
     }
 
     fn is_novel(&self, hop: &PathHop) -> bool {
@@ -137,6 +147,19 @@ mod tests {
             }
         }
         found
+    }
+
+    #[test]
+    fn lost_reply_of_the_target_adds_no_hop() {
+        let mut known = KnownPaths::default();
+
+        for target_hop in [2, 3] {
+            let hops = [(1, b'a'), (target_hop, b'T')];
+            let hops = hops.map(|(hop, router)| PathHop::new(hop, [10, 0, 0, router].into()));
+            known.add(TracedPath { hops: hops.into(), at_us: 0 }, Reach::Target);
+        }
+
+        assert_eq!(known.present().and_then(|path| Some(path.hops.last()?.number)), Some(2));
     }
 
     #[test]

@@ -124,13 +124,16 @@ impl Paths {
 }
 
 impl Task {
+    fn now_us(&self) -> i64 {
+        self.began.0 + self.began.1.elapsed().as_micros() as i64
+    }
+
     /// Changes the watch of the check, unless the check has ended or has another address.
     fn update(&self, change: impl FnOnce(&mut Watch, i64)) {
-        let now_us = self.began.0 + self.began.1.elapsed().as_micros() as i64;
         if let Some(watch) = self.paths.watches().get_mut(&self.assignment)
             && watch.is_about(self.route.to.ip())
         {
-            change(watch, now_us);
+            change(watch, self.now_us());
         }
     }
 
@@ -147,14 +150,18 @@ impl Task {
                 has_result.store(true, Ordering::Relaxed);
                 self.update(|watch, now_us| watch.set_origin(origin, now_us));
             }
-            self.paths.watches().contains_key(&self.assignment)
+            let watches = self.paths.watches();
+            watches.get(&self.assignment).is_some_and(|watch| watch.is_about(self.route.to.ip()))
         };
         let ended = self.route.survey(&self.paths.context, &self.paths.budget, report).await;
         self.update(|watch, now_us| {
             if ended.is_none() || !has_result.load(Ordering::Relaxed) {
                 watch.set_origin(None, now_us);
             }
-            watch.end_survey(now_us);
         });
+        // The pause also follows a survey whose address has changed.
+        if let Some(watch) = self.paths.watches().get_mut(&self.assignment) {
+            watch.end_survey(self.now_us());
+        }
     }
 }
