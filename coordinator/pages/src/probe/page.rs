@@ -92,9 +92,13 @@ impl ProbePage {
     /// alert watches. An alert on one of the probe's SLOs also counts.
     fn concerns(&self, source: AlertSource<'_>) -> bool {
         match source {
-            AlertSource::Probe { probe, .. }
-            | AlertSource::Targets(probe)
-            | AlertSource::Drills(probe) => probe == self.probe.metadata.name,
+            AlertSource::Probe { probe, target } => {
+                probe == self.probe.metadata.name
+                    && self.target.as_deref().is_none_or(|own| own == target)
+            }
+            AlertSource::Targets(probe) | AlertSource::Drills(probe) => {
+                probe == self.probe.metadata.name
+            }
             AlertSource::Slo(name) => self.slos().any(|slo| slo.metadata.name == name),
             AlertSource::Prober(_)
             | AlertSource::Fleet
