@@ -19,7 +19,8 @@ use crate::render::output::{print_err, print_out};
 
 /// The resources of the demo in each release, those that use others first. The text is a part of
 /// the `spec` as JSON, which tells the resource from a user's own with the same name.
-const RESOURCES: [(ResourceKind, &str, &str); 12] = [
+const RESOURCES: [(ResourceKind, &str, &str); 13] = [
+    (Probe, "sites", r#""count":4,"#),
     (ResourceKind::StatusPage, "demo", r#""probes":["shop-http"]"#),
     (Scenario, "shop-outage", r#""proxy":"shop-http""#),
     (Scenario, "shop-slow", r#""proxy":"shop-http""#),

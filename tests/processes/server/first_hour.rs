@@ -40,8 +40,8 @@ fn demo_leaves_data_that_also_has_real_probes() {
     let server = up.start(&[]);
 
     let exists = |name| up.admin().run(&["get", "probe", name]).code == 0;
-    let left = ["mine", "shop-ping", "shop-http", "shop-tcp"].map(exists);
-    assert_eq!(left, [true, true, false, false], "{}", server.log());
+    let left = ["mine", "shop-ping", "shop-http", "shop-tcp", "sites"].map(exists);
+    assert_eq!(left, [true, true, false, false, false], "{}", server.log());
     assert!(!server.log().contains("stays"), "{}", server.log());
     succeed(&up.admin(), &["apply", "-f", &up.text("data/removed-demo.yaml")]);
 }
