@@ -16,7 +16,7 @@ full_waiting=(operator burn-alerts traces alert-sources alertmanager blackbox to
     odd-servers receivers manual)
 full_cheap=(style repository custom-resources examples)
 system_waiting=(real-weather quiet-hour soak)
-system_alone=(deny more-seeds new-seeds fuzz upgrade bad-days game-day-kills differences vm
+system_alone=(deny more-lints growth more-seeds new-seeds fuzz upgrade bad-days game-day-kills differences vm
     drills explore tutorial packages crates cross kubernetes live-burn-alerts journeys second-look
     dashboard playwright failover own-traffic gateways zones network imported-slos gatus years)
 declare -A steps_of=(
@@ -107,7 +107,8 @@ step_units() {
     mapfile -t skips < <(sed '/^#/d; s/^/--skip=/' tests/support/needs-host)
     rust --lib -- "${skips[@]}"
 }
-step_core() { rust --test core --; }
+step_core() { rust --test core -- --skip zones::growth::; }
+step_growth() { rust --test core -- zones::growth::; }
 step_replica() { rust --test replica --; }
 step_resources() { rust --test resources --; }
 step_seeds() { rust --test seeds -- --skip put_back_bugs::; }
@@ -144,7 +145,7 @@ step_processes() {
 }
 step_host_faults() { rust --test host_faults --; }
 step_prober() { rust --test prober --test hostile --; }
-step_parsers() { rust --test fuzz --; }
+step_parsers() { PROBITY_FUZZ_INPUTS=${PROBITY_FUZZ_INPUTS:-500} rust --test fuzz --; }
 step_custom_resources() { rust --test repository -- custom_resources::; }
 step_put_back_bugs() { rust --test seeds -- put_back_bugs::; }
 step_examples() {
@@ -225,6 +226,13 @@ step_fuzz() {
     export PROBITY_FUZZ_SEED=${PROBITY_FUZZ_SEED:-$(seed_of_commit)}
     echo "PROBITY_FUZZ_SEED=$PROBITY_FUZZ_SEED"
     PROBITY_FUZZ_INPUTS=${PROBITY_FUZZ_INPUTS:-20000} rust --test fuzz -- bounded::
+}
+step_more_lints() {
+    # .ci/run lints with all features. This checks the other side of each, which no other test has.
+    cargo clippy "${build_settings[@]}" --profile test --quiet "${basic_crates[@]}" \
+        --lib --bins --test processes -- -D warnings
+    RUSTDOCFLAGS="-D warnings" \
+        cargo doc "${build_settings[@]}" --profile test "${all_crates[@]}" --no-deps --quiet
 }
 step_deny() {
     export PATH=$PATH:$PWD/target/cargo-deny/bin
