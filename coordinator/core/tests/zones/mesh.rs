@@ -316,6 +316,21 @@ fn lossy_link_and_lossy_zone_give_one_notification_and_one_resolve() {
     }
 }
 
+#[test]
+fn losses_of_different_links_are_different_incidents() {
+    let mut places = with_usual_rules(&FOUR, 0);
+
+    lose(&mut places, &["ams-to-lon", "lon-to-ams"], 100_000);
+    assert_one(pass_minutes(&mut places, 10), "between ams and lon");
+    lose(&mut places, &["ams-to-lon", "lon-to-ams", "fra-to-par", "par-to-fra"], 100_000);
+    assert_one(pass_minutes(&mut places, 10), "between fra and par");
+
+    let episodes = Vec::from_iter(places.world.state.episodes.iter());
+    assert_ne!(episodes[0].incident, episodes[1].incident);
+    let began_us = probity_core::alerting::words::since_us(episodes[0]).expect("a start");
+    assert!(began_us < episodes[0].fired_at_us - 60 * S);
+}
+
 fn is_full() -> bool {
     std::env::var("PROBITY_SEEDS").is_ok_and(|value| value == "full")
 }

@@ -17,6 +17,8 @@ pub(crate) enum Topic<'a> {
     Probe { namespace: &'a str, name: &'a str },
     /// The runs of a probe of this service fail, or are slow.
     Service { namespace: &'a str, name: &'a str },
+    /// The packets of some links of a mesh. Other links have other causes, so each source counts.
+    Links { namespace: &'a str, probe: &'a str, source: &'a str, alert_name: &'a str },
     /// A game day causes the alert on purpose. A real alert must not join such an incident.
     GameDay { namespace: &'a str, name: &'a str },
     /// Another problem of a probe or a part of Probity. A certificate can be about to expire for
@@ -46,6 +48,12 @@ pub(crate) fn of<'a>(state: &'a State, episode: &'a EpisodeRecord) -> Vec<Topic<
         return vec![Topic::Other { namespace, name: &inheritance.round, alert_name }];
     }
     let probe = definitions::probe_of(state, episode);
+    if let Some(probe) = probe
+        && [PACKET_LOSS, JITTER].contains(&alert_name)
+        && episode.evidence.as_ref().is_some_and(|evidence| evidence.links.is_some())
+    {
+        return vec![Topic::Links { namespace, probe, source: &episode.slo, alert_name }];
+    }
     if ![labels::PROBE_DOWN, labels::PROBE_SLOW, labels::BUDGET_BURN].contains(&alert_name) {
         return vec![Topic::Other { namespace, name: probe.unwrap_or(&episode.slo), alert_name }];
     }
@@ -63,7 +71,7 @@ pub(super) fn candidates<'a>(
     topic: Topic<'a>,
 ) -> Option<Box<dyn Iterator<Item = &'a EpisodeRecord> + 'a>> {
     Some(match topic {
-        Topic::Probe { namespace, name } => {
+        Topic::Probe { namespace, name } | Topic::Links { namespace, probe: name, .. } => {
             Box::new(definitions::episodes_of_probe(state, namespace, name))
         }
         Topic::Service { namespace, name } => {
