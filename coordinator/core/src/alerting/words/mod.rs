@@ -45,7 +45,7 @@ use failing::{is_failing, seems_over};
 pub use group::{StillFailing, predicate};
 pub use mark::marked;
 pub use problem::{DISPLAY_NAME, since_us, subject};
-use since::since;
+use since::{ends_later, since};
 pub use uplink::past_uplink_hint;
 
 /// The annotation with the title of an alert.
@@ -379,7 +379,8 @@ fn say_resolved(words: &mut Words, episode: &EpisodeRecord, outage: Option<Outag
         words.heading = format!("ENDED: {}", words.summary);
         return;
     }
-    let since_us = problem::since_us(episode);
+    let fired = episode.evidence.as_ref().and_then(|evidence| evidence.problem.as_ref());
+    let since_us = if ends_later(episode) { None } else { problem::since_us(episode) };
     let open_us = (episode.resolved_at_us - since_us.unwrap_or(episode.fired_at_us)).max(0) as u64;
     let lasted = outage.map_or_else(|| duration(open_us), |outage| outage.length_text());
     let was = std::mem::take(&mut words.summary);
@@ -387,7 +388,6 @@ fn say_resolved(words: &mut Words, episode: &EpisodeRecord, outage: Option<Outag
         words.summary = format!("resolved after {lasted}: {was}");
         words.heading = format!("RESOLVED after {lasted}: {was}");
     } else {
-        let fired = episode.evidence.as_ref().and_then(|evidence| evidence.problem.as_ref());
         words.headline = if matches!(fired, Some(Problem::Certificate(_))) {
             format!("the warning about the certificate of {} has ended", problem::subject(episode))
         } else if matches!(fired, Some(Problem::NoData(_))) {

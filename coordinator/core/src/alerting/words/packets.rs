@@ -37,6 +37,9 @@ pub(super) fn describe(episode: &EpisodeRecord, subject: &str, found: &Packets) 
             }
         }
     };
+    if found.is_past || episode.resolved_at_us != 0 {
+        parts.extent += ", when the alert fired";
+    }
     if found.is_past {
         parts.present.clone_from(&parts.past);
         let window = duration(rule.window_us);

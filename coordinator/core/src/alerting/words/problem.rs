@@ -212,6 +212,9 @@ fn no_data(name: &str, missing: &alert_evidence::NoData) -> String {
 
 /// When a problem began that is not about runs, if the alert waited before it fired.
 pub fn since_us(episode: &EpisodeRecord) -> Option<i64> {
+    if let Some(Problem::Packets(packets)) = &episode.evidence.as_ref()?.problem {
+        return Some(episode.fired_at_us.saturating_sub_unsigned(packets.period_us));
+    }
     if let Problem::Blind(Blind { since_us, .. })
     | Problem::CommandWarning(WarningRuns { first_us: since_us, .. })
     | Problem::MemberSilent(MemberSilent { since_us }) =

@@ -7,6 +7,12 @@ use super::clock;
 use crate::alerting::outages::outage::Outage;
 use crate::state::State;
 
+/// An alert on packets resolves minutes after its problem, whose end is therefore unknown.
+pub(super) fn ends_later(episode: &EpisodeRecord) -> bool {
+    let problem = episode.evidence.as_ref().and_then(|evidence| evidence.problem.as_ref());
+    matches!(problem, Some(probity_proto::v1::alert_evidence::Problem::Packets(_)))
+}
+
 /// Says when a problem began, when it grew or last came back, and when it ended.
 pub(super) fn since(
     episode: &EpisodeRecord,
@@ -20,6 +26,7 @@ pub(super) fn since(
     let first = moment(start_us);
     let end_us = match outage {
         Some(outage) => outage.good_us.map(|_| outage.end_us),
+        None if ends_later(episode) => None,
         None => Some(episode.resolved_at_us).filter(|at_us| *at_us != 0),
     };
     if let Some(end_us) = end_us.filter(|_| episode.ending() == Ending::Recovered) {
