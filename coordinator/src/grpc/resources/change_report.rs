@@ -308,6 +308,8 @@ pub(crate) fn silent_notes(
 fn unknown_zones_note(state: &State, resource: &Resource) -> Option<String> {
     let Some(Spec::Probe(probe)) = &resource.spec else { return None };
     let mut zones = probe.placement.as_ref()?.zones.clone();
+    // Each target fills in its own zone.
+    zones.retain(|name| !name.contains("$("));
     zones.retain(|name| !state.probers.iter().any(|prober| zone::of(prober) == name.as_str()));
     if zones.is_empty() {
         return None;
