@@ -6,7 +6,7 @@
 
 use std::net::IpAddr;
 
-use probity_proto::times::{HOUR_US, MINUTE_US};
+use probity_proto::times::MINUTE_US;
 use probity_proto::v1::{LossOrigin, PathHop, PathReport, TracedPath};
 
 use super::changes::{KnownPaths, Reach};
@@ -16,10 +16,9 @@ use crate::run::Hop;
 const QUICK_TRACE_US: i64 = MINUTE_US;
 const SLOW_TRACE_US: i64 = 10 * MINUTE_US;
 const ROUND_TRIP_STEP_MIN_US: u64 = 1_000;
-/// Equal-cost paths and names with several addresses differ all the time, which can wait.
-const DIFFERENCE_REPORT_US: i64 = 10 * MINUTE_US;
-/// A path is repeated this often, in case its row was lost or the cluster was being upgraded.
-const REPEAT_REPORT_US: i64 = HOUR_US;
+/// A path is reported this often, unless it changes. So the coordinators know its age, and equal-
+/// cost paths cause few rows.
+const REPORT_US: i64 = 9 * MINUTE_US;
 /// The pause between two surveys of a check, in which other checks get their turn.
 const SURVEY_PAUSE_US: i64 = 3 * MINUTE_US;
 
@@ -76,11 +75,8 @@ impl Watch {
         let hops = passed.filter_map(|hop| Some(PathHop::new(hop.ttl, *hop.hosts.first()?)));
         let change = self.known.add(TracedPath { hops: hops.collect(), at_us }, reach);
         let Some(present) = self.known.present() else { return };
-        let is_due = self.reported.as_ref().is_none_or(|reported| {
-            let is_same = reported.hops == present.hops;
-            let wait_us = if is_same { REPEAT_REPORT_US } else { DIFFERENCE_REPORT_US };
-            has_passed(wait_us, reported.at_us, present.at_us)
-        });
+        let mut reported = self.reported.iter();
+        let is_due = reported.all(|reported| has_passed(REPORT_US, reported.at_us, present.at_us));
         if is_due || change.is_some() {
             self.reported = Some(present.clone());
             let report = PathReport { path: self.reported.clone(), change, loss: None };
@@ -162,12 +158,12 @@ mod tests {
     }
 
     #[test]
-    fn unchanged_path_is_reported_once_an_hour() {
+    fn unchanged_path_is_reported_rarely() {
         let mut watch = Watch::default();
 
-        let reported = (0..130).filter(|minute| trace(&mut watch, [1, 9], *minute).is_some());
+        let reported = (0..20).filter(|minute| trace(&mut watch, [1, 9], *minute).is_some());
 
-        assert_eq!(Vec::from_iter(reported), [0, 60, 120]);
+        assert_eq!(Vec::from_iter(reported), [0, 9, 18]);
     }
 
     #[test]
