@@ -60,21 +60,28 @@ pub(super) fn collect_lanes<'a>(
     for (zone, results) in zones {
         let cells = edges.windows(2).map(|cell| results.tally(source, &(cell[0]..cell[1]), bands));
         // The median of a bucket must not continue the line through an outage.
-        let latency = |cell: Tally| {
-            if cell.level() == Level::Bad && source.checks.len() == 1 {
-                None
-            } else {
-                cell.latency()
-            }
-        };
-        let mut latencies: Vec<Option<f64>> = cells.map(latency).collect();
+        let is_out = |cell: &Tally| cell.level() == Level::Bad && source.checks.len() == 1;
+        let cells = Vec::from_iter(cells);
         let series = source.history.zones.iter().find(|series| series.zone == zone);
-        let pings = series.map(|series| Pings::of(source, series, edges)).unwrap_or_default();
-        for (value, packets) in latencies.iter_mut().zip(&pings.cells) {
-            // The runs of earlier releases have no packets.
-            if packets.sent > 0 {
-                *value = packets.p50_seconds;
-            }
+        let mut pings = series.map(|series| Pings::of(source, series, edges)).unwrap_or_default();
+        // The runs of earlier releases have no packets.
+        let first_ping = pings.cells.iter().position(|packets| packets.sent > 0);
+        let mut latencies = Vec::new();
+        for (index, cell) in cells.into_iter().enumerate() {
+            let packets = pings
+                .cells
+                .get_mut(index)
+                .filter(|_| first_ping.is_some_and(|first| first <= index));
+            latencies.push(match packets {
+                Some(packets) if is_out(&cell) => {
+                    packets.p5_seconds = None;
+                    packets.p95_seconds = None;
+                    None
+                }
+                Some(packets) => packets.p50_seconds,
+                None if is_out(&cell) => None,
+                None => cell.latency(),
+            });
         }
         lanes.push(Lane { zone, bars: results.bars(source, edges, bands), latencies, pings });
     }
