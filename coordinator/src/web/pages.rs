@@ -129,6 +129,7 @@ fn keep_target(probe: &mut Object<Probe>, target: &str) -> bool {
     status.health = check.health.clone();
     status.target.clone_from(&check.target);
     status.nobody.clone_from(&check.nobody);
+    status.prober_count = check.probers.len();
     status.check_count = 1;
     status.checks = Some(vec![check]);
     true

@@ -23,7 +23,13 @@ pub(crate) async fn of_probe(
     name: &Name,
     probe: &Object<Probe>,
 ) -> Result<Why, Fail> {
-    let sources = Sources::of(api, name).await?;
+    let mut sources = Sources::of(api, name).await?;
+    // In a mesh, the alert of another link can stand for one that is not up.
+    let mut meant =
+        probe.status.checks().iter().filter(|c| c.target_key() == name.target.as_deref());
+    if probe.is_mesh() && meant.any(|check| check.health.state != probity_api::HealthState::Up) {
+        sources.0 = vec![format!("probe:{}", name.name)];
+    }
     let mut alerts = Vec::from_iter(sources.read_alerts(api).await?.iter().map(AlertStep::from));
     if alerts.is_empty() {
         let episodes: List<Episode> = api.get(&api.list_path(Kind::Episode)).await?;

@@ -93,8 +93,11 @@ impl ProbePage {
     fn concerns(&self, source: AlertSource<'_>) -> bool {
         match source {
             AlertSource::Probe { probe, target } => {
+                // In a mesh, the alert of another link can stand for one that is not up.
+                let may_share =
+                    self.probe.status.health.state != HealthState::Up && self.probe.is_mesh();
                 probe == self.probe.metadata.name
-                    && self.target.as_deref().is_none_or(|own| own == target)
+                    && (may_share || self.target.as_deref().is_none_or(|own| own == target))
             }
             AlertSource::Targets(probe) | AlertSource::Drills(probe) => {
                 probe == self.probe.metadata.name

@@ -84,6 +84,13 @@ impl Probe {
     }
 }
 
+impl Object<Probe> {
+    /// Whether the targets are the links between the zones.
+    pub fn is_mesh(&self) -> bool {
+        self.spec.as_ref().is_some_and(|spec| spec["targets"]["probers"].is_object())
+    }
+}
+
 /// What a push check waits for.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]

@@ -196,7 +196,10 @@ impl Why {
         let mut outage = self.outage().map(|found| describe_outage(found, now));
         if let Some(run) = self.check.as_ref().and_then(|check| check.failure.as_ref()) {
             let message = run.message.clone().unwrap_or_else(|| run.reason.to_string());
-            let peer = run.peer.as_ref().map(|peer| format!(" (from {peer})")).unwrap_or_default();
+            // A ping's message begins with the address, from which nothing has come.
+            let peer =
+                run.peer.as_ref().filter(|peer| !message.starts_with(&format!("{peer}: no reply")));
+            let peer = peer.map(|peer| format!(" (from {peer})")).unwrap_or_default();
             error = Some(match error {
                 Some(error) if !message.contains(&error) => {
                     format!("{error}\nlatest run: {message}{peer}")
