@@ -1,4 +1,4 @@
-"""One coordinator, a prober in each zone, the mesh of `probity add --mesh`, and a webhook."""
+"""One coordinator, a prober in each zone, the mesh of `probity add --mesh`, a webhook and a chat."""
 
 import json
 import re
@@ -37,6 +37,7 @@ class Fleet:
         self.user = user
         self.probers = {}
         self.webhook = Receiver(INTERNET, 8080)
+        self.chat = Receiver(INTERNET, 8081)
         self.notifications = {}
         # A pattern for each notification that may arrive, in their order.
         self.expected = []
@@ -58,10 +59,12 @@ class Fleet:
 
         self.wait("the probers", lambda: count_probers() == len(ZONES), START_SECONDS)
         self.apply(resource("Receiver", "hook", {"webhook": {"url": f"{self.webhook.url}/"}}))
-        self.apply(resource("Route", "all", {"receivers": ["hook"]}))
+        chat = {"url": f"{self.chat.url}/", "format": "mattermost"}
+        self.apply(resource("Receiver", "chat", {"webhook": chat}))
+        self.apply(resource("Route", "all", {"receivers": ["hook", "chat"]}))
         self.launcher.must("add", "--mesh")
-        self.started_at = time.time()
         self.launcher.must("apply", "-f", "monitoring")
+        self.started_at = time.time()
 
     def start_coordinator(self):
         config = {

@@ -114,8 +114,13 @@ def verify_loss(fleet, tools, lossy, where):
     require(2 < rate < 15, f"5 % are lost, and the notification says {rate} %")
     if "The loss begins" in (finding := annotations.get("finding", "")):
         require_true_origin(finding, find_path_of(finding, lossy, tools.family))
-    else:
-        print("the notification came before the finding")
+    # A webhook gets the alert at once. The message for people waits for the hop.
+    messages = fleet.wait("the chat", lambda: list(fleet.chat.requests), WINDOW_SECONDS)
+    print(f"the chat after {messages[0].at - fleet.started_at:.0f} s: {messages[0].json()}")
+    require_equal("the messages in the chat", len(messages), 1)
+    finding = re.search(r"The loss begins .*?\)\.", messages[0].json()["text"].replace("\\", ""))
+    require(finding, "the chat's message lacks the hop")
+    require_true_origin(finding[0], find_path_of(finding[0], lossy, tools.family))
     fleet.wait("a finding", read_findings, LOSS_SECONDS_MAX - WINDOW_SECONDS)
 
 
@@ -173,7 +178,7 @@ def routing_loop(network, fleet, tools):
     tools.wait_for_path(THERE, (path(*THERE)[:2] + circle * HOPS_MAX)[:HOPS_MAX])
 
     finding = wait_for_down_link(fleet, tools).get("finding", "")
-    expected = f"circle in a routing loop from hop 3 on, through {' and '.join(circle)}."
+    expected = f"circle in a routing loop from hop 3 on, through {' and '.join(sorted(circle))}."
     require(expected in finding, f"expected {expected!r}, and the finding is: {finding}")
     fleet.watch_until(after(DOWN_SECONDS))
 
