@@ -150,7 +150,8 @@ class Fleet:
         return {link: (known.get(f"default/sites/{key(link)}") or [{}])[0] for link in LINKS}
 
     def path_events(self):
-        events = self.read("events", "--for", "Probe/sites")["items"]
+        events = [item["status"] for item in self.read("events", "--for", "Probe/sites")["items"]]
+        require(events, "the mesh has no events")
         return [event["message"] for event in events if event["kind"] == "path"]
 
     def wait_for_replies(self, links):
