@@ -62,10 +62,12 @@ const PINNED: [u64; 16] = [
     4_284_353_457, // After an edit, errors in one zone delay the verdict while the other recovers.
 ];
 /// The same for the situations.
-const PINNED_SITUATIONS: [(Situation, u64); 3] = [
+const PINNED_SITUATIONS: [(Situation, u64); 5] = [
     (Situation::Restart, 3_400_000_005), // The first good run follows a gap.
     (Situation::DeadProber, 3_400_000_004), // The prober of the only failing zone returns.
     (Situation::DeadProber, 3_400_000_102), // One zone recovers while the other is silent.
+    (Situation::DeadProber, 3_500_000_101), // One zone is silent, one fails, and one has recovered.
+    (Situation::SlowRuns, 3_500_000_105), // A slow target goes down before its next alert fires.
 ];
 /// So many false statements are printed for each surface and reason.
 const EXAMPLES_MAX: usize = 2;

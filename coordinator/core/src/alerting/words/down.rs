@@ -11,6 +11,8 @@ use crate::alerting::HasSource;
 use crate::alerting::outages::outage::{Kind, Outage};
 use crate::alerting::outages::subjects;
 use crate::checks::looks;
+use crate::checks::zones::view::Condition;
+use crate::history;
 use crate::state::State;
 
 /// With a `state`, the parts are about the present.
@@ -47,6 +49,17 @@ pub(super) fn describe(
     let state = if keeps_returning || had_errors { "failing" } else { "down" };
     let outlook = outlook.join("; ");
     Parts { outlook, why: reasons(observed), ..Parts::of_state(subject, state) }
+}
+
+/// Whether the recent runs of an episode's check fail in all zones that have any.
+pub(super) fn is_down_now(state: &State, episode: &EpisodeRecord) -> bool {
+    let checks = subjects::checks_of(state, &episode.namespace, episode.source());
+    checks.first().is_some_and(|check| {
+        let zones = history::current_zones(state, check);
+        check.verdict() == Verdict::Down
+            && zones.iter().any(|zone| zone.condition == Condition::Down)
+            && zones.iter().all(|zone| zone.condition != Condition::Up)
+    })
 }
 
 /// Whether only the recurring errors of a check keep its alert open.

@@ -37,7 +37,6 @@ use probity_proto::v1::*;
 pub use super::conditions::findings::shared_part;
 use crate::alerting::alerts::failure::{self, HasFailure};
 use crate::alerting::alerts::regional;
-use crate::alerting::conditions::evidence;
 use crate::alerting::outages::outage::{self, Kind, Outage, Status, Story};
 use crate::state::State;
 pub use fact::{Fact, FactKind};
@@ -196,7 +195,7 @@ fn from_evidence(
     zone: LocalTime<'_>,
 ) -> Words {
     let is_present = episode.resolved_at_us == 0 && outage.is_none_or(|o| is_failing(episode, &o));
-    let present = if is_present { evidence::present(state, episode) } else { None };
+    let present = if is_present { zones::read_present(state, episode) } else { None };
     let past = zones::with_all_failed(stored, &story.failed_zones);
     let evidence = present.as_ref().unwrap_or(&past);
     let current = is_present.then_some(state);

@@ -74,6 +74,9 @@ pub(super) fn describe(
             let parts = if parts.next_step.is_empty() { show_runs(parts) } else { parts };
             return parts.in_zones(&observed);
         }
+        Some(Problem::Slow(_)) if state.is_some_and(|state| down::is_down_now(state, episode)) => {
+            return show_runs(Parts::of_state(&subject, "down"));
+        }
         Some(Problem::Slow(runs)) => return show_runs(slow(&subject, runs)).in_zones(&observed),
         Some(Problem::Packets(found)) => return packets::describe(episode, &subject, found),
         Some(Problem::Certificate(c)) => return certificate(&subject, c, now, zone),

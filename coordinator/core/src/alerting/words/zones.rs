@@ -11,9 +11,11 @@ use probity_proto::zone;
 
 use super::fact::{Fact, FactKind};
 use crate::alerting::HasSource;
+use crate::alerting::conditions::evidence;
 use crate::alerting::outages::subjects;
 use crate::checks::zones::record;
 use crate::checks::{assign, details};
+use crate::history;
 use crate::pair_prefix;
 use crate::state::State;
 
@@ -124,6 +126,30 @@ pub(super) fn with_all_failed<'a>(
         observed.failing_zones.sort_unstable();
     }
     evidence
+}
+
+/// The evidence of an episode as it is now, without the failing zones whose results have stopped.
+/// Their votes are not a present failure.
+pub(super) fn read_present(state: &State, episode: &EpisodeRecord) -> Option<AlertEvidence> {
+    let mut present = evidence::present(state, episode)?;
+    let Some(observed) = present.observed.as_mut().filter(|seen| seen.failing_zones.len() > 1)
+    else {
+        return Some(present);
+    };
+    let mut failing = BTreeSet::new();
+    let mut lost = BTreeSet::new();
+    for check in subjects::checks_of(state, &episode.namespace, episode.source()) {
+        let own = history::zones_lost_while_failing(state, check);
+        let own = BTreeSet::from_iter(own.iter().map(|view| view.zone));
+        let voting = record::all(check).iter().filter(|zone| zone.vote() == ZoneVote::Fails);
+        failing.extend(voting.map(|zone| zone.name.as_str()).filter(|zone| !own.contains(zone)));
+        lost.extend(own);
+    }
+    let is_lost = |zone: &String| lost.contains(zone.as_str()) && !failing.contains(zone.as_str());
+    if !observed.failing_zones.iter().all(is_lost) {
+        observed.failing_zones.retain(|zone| !is_lost(zone));
+    }
+    Some(present)
 }
 
 /// Names the target, and the probers that see the problem. For a past problem, `failed` has the
