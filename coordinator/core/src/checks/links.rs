@@ -8,6 +8,7 @@ use probity_proto::v1::*;
 
 use super::zones::record;
 pub use super::zones::record::{is_unreached_link as has_never_worked, link as of};
+use super::{assign, recency};
 use crate::state::State;
 
 /// The links of a check's mesh that have worked at some time.
@@ -19,11 +20,17 @@ pub(crate) fn proven<'a>(
     all.filter(|other| record::has_worked(other)).filter_map(|other| Some((of(other)?, other)))
 }
 
-/// Whether a link is blind because its zone has lost its probers, while the mesh has results from
-/// other zones. The tickets about these probers report that, so the link needs no alert.
+/// Whether a link is blind because its zone has lost its probers, or has just got them back, while
+/// the mesh has results from other zones. The tickets about these probers report that, so the link
+/// needs no alert.
 pub(crate) fn lacks_only_own_zone(state: &State, blind: &BlindCheckRecord) -> bool {
-    let Some(check) = state.checks.get(&blind.check) else { return false };
-    blind.cause() == BlindCause::NoProber
-        && of(check).is_some()
+    let Some(check) = state.checks.get(&blind.check).filter(|check| of(check).is_some()) else {
+        return false;
+    };
+    let probers =
+        assign::of_check(state, &check.check).filter_map(|a| state.probers.get(&a.prober));
+    let back_us = probers.map(|prober| prober.since_us.max(prober.sick_until_us)).max();
+    let is_just_back = back_us.is_some_and(|at_us| state.now() < recency::expiry_us(check, at_us));
+    (blind.cause() == BlindCause::NoProber || is_just_back)
         && proven(state, check).any(|(_, other)| !state.blind_checks.holds(&other.check))
 }

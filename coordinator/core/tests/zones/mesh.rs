@@ -247,6 +247,8 @@ fn reboot_of_a_zone_notifies_no_one_and_its_death_is_one_ticket() {
         assert_eq!(blindness::paged(&places.world.state).count(), 0);
 
         join(&mut places, "lon");
+        // Its first results come after a round of the search for blind checks.
+        places.world.pass(15 * S);
         cut(&mut places, &["-to-lon"], Reason::Good);
         let later = places.run(200);
         assert!(later.iter().all(|heading| heading.starts_with("RESOLVED")), "{later:?}");
