@@ -22,8 +22,11 @@ async fn trace(target: &str) -> probity_prober::RunResult {
 
 /// The far host sends packets for 10.99.13.0/24 back to the router.
 fn make_loop(way: &Way) {
-    way.on_router("ip route add 10.99.13.0/24 via 10.99.2.2");
-    way.on_far_host("echo 1 > /proc/sys/net/ipv4/ip_forward");
+    // A new namespace inherits these settings from its host. A filter would end the loop.
+    let plain = "for file in /proc/sys/net/ipv4/conf/*/rp_filter \
+        /proc/sys/net/ipv4/conf/*/send_redirects; do echo 0 > $file; done";
+    way.on_router(&format!("{plain}; ip route add 10.99.13.0/24 via 10.99.2.2"));
+    way.on_far_host(&format!("echo 1 > /proc/sys/net/ipv4/ip_forward; {plain}"));
 }
 
 /// The far host's link drops packets above 1,204 bytes without an error: a veth device accepts

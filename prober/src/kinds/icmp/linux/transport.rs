@@ -121,11 +121,14 @@ impl<'a> Ports<'a> {
         let sent = Instant::now();
         let connected = TcpSocket::from_std_stream(socket.into()).connect(self.to).await;
         let rtt = sent.elapsed();
-        let Err(e) = connected else { return Ok(self.reply_of_target(rtt)) };
-        match take_icmp_error(&error_queue)? {
-            Some(error) => Ok(HopReply::error(error.kind, error.from, self.to.ip(), rtt)),
-            None if e.kind() == io::ErrorKind::ConnectionRefused => Ok(self.reply_of_target(rtt)),
-            None => Err(e),
+        // The kernel queues an ICMP error, and wakes this task, before it fails the connection. So
+        // the connection can seem to be open.
+        if let Some(error) = take_icmp_error(&error_queue)? {
+            return Ok(HopReply::error(error.kind, error.from, self.to.ip(), rtt));
+        }
+        match connected {
+            Err(e) if e.kind() != io::ErrorKind::ConnectionRefused => Err(e),
+            Ok(_) | Err(_) => Ok(self.reply_of_target(rtt)),
         }
     }
 
