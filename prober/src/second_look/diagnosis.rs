@@ -172,7 +172,13 @@ impl Case<'_> {
         let all = summary(self.evidence.tries.iter().filter(|tried| steps.contains(&tried.step)));
         self.run.reason != Reason::Good
             && all.good == 0
-            && (all.failed == 0 || all.reason() == self.run.reason)
+            && (all.failed == 0 || self.is_like_run(all.reason()))
+    }
+
+    /// Routers ration their errors, so one fault of the path fails some tries with an error and
+    /// others with no answer.
+    fn is_like_run(&self, reason: Reason) -> bool {
+        reason == self.run.reason || is_silent(reason) && is_silent(self.run.reason)
     }
 
     fn of_whole_target(&self) -> Option<LookFinding> {
@@ -181,7 +187,7 @@ impl Case<'_> {
         let usual_us = self.usual.map_or(0, |usual| usual.duration_us.into());
         let is_alike = |address: &IpAddr| {
             let tally = self.evidence.at(*address);
-            tally.reason() == run.reason && tally.http_status == u32::from(run.http_status)
+            self.is_like_run(tally.reason()) && tally.http_status == u32::from(run.http_status)
         };
         let are_alike = !all.is_empty() && all.iter().take(NAMED_MAX).all(is_alike);
         let everywhere = |cause| self.found(cause, texts(all.iter().copied()));

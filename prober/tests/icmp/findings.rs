@@ -55,6 +55,23 @@ fn routing_loop_is_named_with_its_routers() {
 }
 
 #[test]
+fn routing_loop_is_named_if_only_some_tries_get_an_error() {
+    in_namespace(|| async {
+        let way = Way::new();
+        make_loop(&way);
+        let (context, spec) = (context(), "target: 10.99.13.1\nicmp: {}");
+        let mut run = probe_in(&context, spec).await;
+        // A router that rations its errors has withheld those of the run.
+        run.reason = Reason::IcmpNoReply;
+
+        let look = look_once(&context, &check(spec), &run).await;
+
+        let finding = look.and_then(|look| look.sentence()).unwrap_or_default();
+        assert!(finding.contains("circle in a routing loop"), "{finding}");
+    });
+}
+
+#[test]
 fn black_hole_is_named_with_the_largest_packet() {
     in_namespace(|| async {
         let way = Way::new();
