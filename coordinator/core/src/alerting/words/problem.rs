@@ -107,12 +107,7 @@ pub(super) fn describe(
              drill {name} -n {namespace}`",
             found.modes.join(", ")
         ),
-        Some(Problem::GameDayFailed(alert_evidence::GameDayFailed { game_day, reason })) => {
-            format!(
-                "the scheduled game day {game_day} did not pass ({reason}): see `probity gameday \
-             report {game_day} -n {namespace}`"
-            )
-        }
+        Some(Problem::GameDayFailed(found)) => game_day_failed(namespace, found),
         Some(Problem::GameDaySkipped(alert_evidence::GameDaySkipped { times, reason })) => format!(
             "the schedule of {name} was skipped {times} times in a row ({reason}): see `probity \
              get scenario {name} -n {namespace}`"
@@ -127,6 +122,14 @@ pub(super) fn describe(
         None => format!("{} of {subject} fires", episode.rule),
     };
     Parts { present, ..Parts::default() }
+}
+
+fn game_day_failed(namespace: &str, found: &alert_evidence::GameDayFailed) -> String {
+    let alert_evidence::GameDayFailed { game_day, reason } = found;
+    format!(
+        "the scheduled game day {game_day} did not pass ({reason}): see `probity gameday report \
+         {game_day} -n {namespace}`"
+    )
 }
 
 /// The headlines of the episodes `ids`, which are the first of `count`.
