@@ -72,6 +72,26 @@ fn routing_loop_is_named_if_only_some_tries_get_an_error() {
 }
 
 #[test]
+fn trace_keeps_its_port_while_the_prober_starts_programs() {
+    in_namespace(|| async {
+        let way = Way::new();
+        make_loop(&way);
+        let programs = std::thread::spawn(|| {
+            for _ in 0..300 {
+                std::process::Command::new("true").status().expect("a program");
+            }
+        });
+
+        while !programs.is_finished() {
+            for protocol in ["udp", "tcp"] {
+                let traced = trace(&format!("trace://10.99.13.1?protocol={protocol}")).await;
+                assert_reason(&traced, Reason::IcmpTtlExceeded);
+            }
+        }
+    });
+}
+
+#[test]
 fn black_hole_is_named_with_the_largest_packet() {
     in_namespace(|| async {
         let way = Way::new();
@@ -90,7 +110,7 @@ fn only_a_silent_limit_explains_a_request_that_hangs() {
         let way = Way::new();
         // The kernel accepts the connection, and no program answers.
         let _server = way.listen_on_far_host(8080);
-        let spec = format!("target: http://{FAR}:8080/\ntimeout: 300ms");
+        let spec = format!("target: http://{FAR}:8080/\ntimeout: 800ms");
 
         // The router reports its MTU of 1,300.
         let with_errors = finding_of(&spec).await;

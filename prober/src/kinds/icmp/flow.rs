@@ -8,6 +8,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use probity_proto::v1::{NetOptions, Reason, TraceOptions, TraceProtocol};
+use socket2::Socket;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::hop::{self, HopReply, QUERY_INTERVAL, SILENT_HOPS_MAX};
@@ -82,11 +83,13 @@ impl Flow<'_> {
     }
 
     async fn query(&mut self, hop: &mut Hop, wait: Duration) -> Result<(), Failure> {
-        let end = Instant::now() + wait.min(Duration::from_micros(self.options.wait_us));
         if Instant::now() >= self.until {
             return Ok(());
         }
-        match timeout_at(end.min(self.until), self.send(hop.ttl)).await {
+        let opened = self.ports.open_next(self.options.protocol(), hop.ttl, self.until).await;
+        let socket = opened.map_err(|e| failure(self.to, &e))?;
+        let end = Instant::now() + wait.min(Duration::from_micros(self.options.wait_us));
+        match timeout_at(end.min(self.until), self.send(socket, hop.ttl)).await {
             Ok(reply) => {
                 let reply = reply.map_err(|e| failure(self.to, &e))?;
                 self.longest = self.longest.max(reply.rtt);
@@ -99,10 +102,10 @@ impl Flow<'_> {
         Ok(())
     }
 
-    async fn send(&self, ttl: u32) -> std::io::Result<HopReply> {
+    async fn send(&self, socket: Socket, ttl: u32) -> std::io::Result<HopReply> {
         match self.options.protocol() {
-            TraceProtocol::Tcp => self.ports.tcp(ttl).await,
-            TraceProtocol::Udp | TraceProtocol::Icmp => self.ports.udp(ttl).await,
+            TraceProtocol::Tcp => self.ports.tcp(socket).await,
+            TraceProtocol::Udp | TraceProtocol::Icmp => self.ports.udp(socket, ttl).await,
         }
     }
 }

@@ -46,7 +46,8 @@ pub(super) fn unsupported_option(check: &IcmpCheck) -> Option<&'static str> {
 
 /// Traces over UDP and TCP. A run refuses them before it gets here.
 pub(super) mod transport {
-    use probity_proto::v1::NetOptions;
+    use probity_proto::v1::{NetOptions, TraceProtocol};
+    use socket2::Socket;
 
     use super::{SocketAddr, io};
     use crate::kinds::icmp::hop::HopReply;
@@ -61,11 +62,20 @@ pub(super) mod transport {
             Err(io::ErrorKind::Unsupported.into())
         }
 
-        pub(in crate::kinds::icmp) async fn udp(&self, _: u32) -> io::Result<HopReply> {
+        pub(in crate::kinds::icmp) async fn open_next(
+            &self,
+            _: TraceProtocol,
+            _: u32,
+            _: tokio::time::Instant,
+        ) -> io::Result<Socket> {
             Err(io::ErrorKind::Unsupported.into())
         }
 
-        pub(in crate::kinds::icmp) async fn tcp(&self, _: u32) -> io::Result<HopReply> {
+        pub(in crate::kinds::icmp) async fn udp(&self, _: Socket, _: u32) -> io::Result<HopReply> {
+            Err(io::ErrorKind::Unsupported.into())
+        }
+
+        pub(in crate::kinds::icmp) async fn tcp(&self, _: Socket) -> io::Result<HopReply> {
             Err(io::ErrorKind::Unsupported.into())
         }
     }

@@ -14,7 +14,7 @@ use nix::sys::socket::{
     ControlMessageOwned, MsgFlags, SockaddrStorage, recvmsg, setsockopt, sockopt,
 };
 use nix::{libc, setsockopt_impl, sockopt_impl};
-use probity_proto::v1::NetOptions;
+use probity_proto::v1::{NetOptions, TraceProtocol};
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::net::{TcpSocket, UdpSocket};
 
@@ -28,6 +28,8 @@ const CONTROL_BYTES: usize = 256;
 /// The source ports are above those that Linux gives to other connections.
 const FIRST_PORT: u64 = 61_000;
 const PORTS: u64 = 4_096;
+/// The pause between two tries to bind a port that is still busy.
+const BIND_PAUSE: Duration = Duration::from_millis(2);
 
 sockopt_impl!(
     /// Whether the kernel gives the socket a random flow label, by which routers choose its path.
@@ -89,10 +91,37 @@ impl<'a> Ports<'a> {
         Ok(socket)
     }
 
+    /// Opens the socket of the next packet. A program that the prober is starting holds a copy of
+    /// the previous socket until its `exec`, so this waits for the port.
+    pub(in crate::kinds::icmp) async fn open_next(
+        &self,
+        protocol: TraceProtocol,
+        ttl: u32,
+        until: tokio::time::Instant,
+    ) -> io::Result<Socket> {
+        loop {
+            let opened = match protocol {
+                TraceProtocol::Tcp => self.open(Type::STREAM, Protocol::TCP, ttl),
+                TraceProtocol::Udp | TraceProtocol::Icmp => {
+                    self.open(Type::DGRAM, Protocol::UDP, ttl)
+                }
+            };
+            let is_busy = opened.as_ref().is_err_and(|e| e.kind() == io::ErrorKind::AddrInUse);
+            if !is_busy || tokio::time::Instant::now() >= until {
+                return opened;
+            }
+            tokio::time::sleep(BIND_PAUSE).await;
+        }
+    }
+
     /// Sends a datagram, and waits for its answer. The port is probably unused, so the target
     /// answers with an ICMP error too.
-    pub(in crate::kinds::icmp) async fn udp(&self, ttl: u32) -> io::Result<HopReply> {
-        let socket = UdpSocket::from_std(self.open(Type::DGRAM, Protocol::UDP, ttl)?.into())?;
+    pub(in crate::kinds::icmp) async fn udp(
+        &self,
+        socket: Socket,
+        ttl: u32,
+    ) -> io::Result<HopReply> {
+        let socket = UdpSocket::from_std(socket.into())?;
         socket.connect(self.to).await?;
         let payload = format!("probity trace {ttl:02}");
         let sent = Instant::now();
@@ -112,8 +141,7 @@ impl<'a> Ports<'a> {
 
     /// Tries to open a connection. A router answers with an ICMP error, and the target by accepting
     /// or refusing the connection.
-    pub(in crate::kinds::icmp) async fn tcp(&self, ttl: u32) -> io::Result<HopReply> {
-        let socket = self.open(Type::STREAM, Protocol::TCP, ttl)?;
+    pub(in crate::kinds::icmp) async fn tcp(&self, socket: Socket) -> io::Result<HopReply> {
         // A reset frees the ports at once for the next packet.
         socket.set_linger(Some(Duration::ZERO))?;
         // A second handle for the error queue, because connecting consumes the socket.
