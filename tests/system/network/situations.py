@@ -178,8 +178,11 @@ def routing_loop(network, fleet, tools):
     tools.wait_for_path(THERE, (path(*THERE)[:2] + circle * HOPS_MAX)[:HOPS_MAX])
 
     finding = wait_for_down_link(fleet, tools).get("finding", "")
-    expected = f"circle in a routing loop from hop 3 on, through {' and '.join(sorted(circle))}."
-    require(expected in finding, f"expected {expected!r}, and the finding is: {finding}")
+    # The pings can use up all the errors that one of the routers may send.
+    named = [" and ".join(sorted(circle)), circle[0]]
+    expected = [f"circle in a routing loop from hop 3 on, through {names}." for names in named]
+    is_named = any(sentence in finding for sentence in expected)
+    require(is_named, f"expected one of {expected}, and the finding is: {finding}")
     fleet.watch_until(after(DOWN_SECONDS))
 
 
