@@ -225,7 +225,7 @@ fn from_evidence(
     if is_present {
         facts.push(impact(&parts.extent, &parts.outlook));
         facts.extend(zones::certificate_source(state, episode));
-        facts.extend(zones::disconnected(state, observed));
+        facts.extend(zones::disconnected(state, episode, observed));
         facts.extend(uplink::hint(state, episode));
     }
     let of_probers = observed.filter(|o| o.probers_bad > 0 && !o.from_job);

@@ -169,8 +169,14 @@ pub(super) fn where_seen(observed: &Observed, failed: Option<&BTreeSet<String>>)
 }
 
 /// Names the failing zones whose last results stand, because they have no prober now.
-pub(super) fn disconnected(state: &State, observed: Option<&Observed>) -> Option<Fact> {
-    let mut zones = observed?.failing_zones.clone();
+pub(super) fn disconnected(
+    state: &State,
+    episode: &EpisodeRecord,
+    shown: Option<&Observed>,
+) -> Option<Fact> {
+    // `read_present` leaves these zones out of what is shown.
+    let voted = evidence::present(state, episode).and_then(|present| present.observed);
+    let mut zones = voted.as_ref().or(shown)?.failing_zones.clone();
     zones.retain(|name| state.probers.iter().all(|p| !p.alive || zone::of(p) != name));
     if zones.is_empty() {
         return None;
